@@ -32,6 +32,14 @@ pub const DELIVERED: &str = "dacapodelivered";
 #[doc(hidden)]
 pub const UNTRIED: &str = "dacapountried";
 
+/// The deadline of a call that states none.
+#[doc(hidden)]
+pub const DEFAULT_DEADLINE_MS: u64 = 600_000;
+
+/// The attribute by which the bus says that the deadline was the default before it added waits to it. It is not in the log.
+#[doc(hidden)]
+pub const DEFAULT_DEADLINE: &str = "dacapodefaultdeadline";
+
 /// The longest timeout, deadline and expiry of a call. A longer wait is useless, and this keeps sums of times from overflowing.
 #[doc(hidden)]
 pub const WAIT_MS_MAX: u64 = 30 * 24 * 3_600_000;

@@ -8,7 +8,7 @@ from pathlib import Path
 
 settings = json.loads(sys.argv[1])
 if "describe" in settings:
-    lacks = ["client", "socket", "waiting", "embedded", "decide", "rebuild", "decimals", "imports", "as-of", "tick-time", "brackets"]
+    lacks = ["client", "socket", "waiting", "embedded", "decide", "rebuild", "decimals", "imports", "as-of", "tick-time"]
     print(json.dumps({"lacks": lacks, "ends": ["error", "nil", "table", "bytes", "long", "retry", "no data"]}))
     sys.exit()
 
@@ -24,7 +24,7 @@ if "ca" in settings:
 if "outside" in settings:
     Path("headers").write_text("Authorization: Bearer sesame\n")
     flags += ["--outside", f"mail={settings['outside']}", "--outside-headers", f"mail={settings.get('credentials', 'headers')}"]
-if "hold" in settings:
+if settings.get("hold"):
     flags += ["--outside-hold-unauthorized", "mail"]
 for name, flag in {"rate": "--outside-rate", "at_once": "--outside-at-once", "outside_ca": "--outside-ca"}.items():
     if name in settings:

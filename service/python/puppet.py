@@ -189,13 +189,8 @@ async def slip(name: str) -> object:
         case "followers":
             streams = [bus.follow(types=["Slipped"]) for _ in range(17)]
             return len(await asyncio.gather(*map(anext, streams)))
-        case "second handler":
-            service.on("Slipped")(lambda _, step: step.emit("Mailed", name, {"n": 1}))
-            service.on("Slipped")(lambda _, step: step.emit("Billed", name, {"n": 2}))
     async with service:
         match name:
-            case "second handler":
-                await anext(service.follow(types=["Mailed", "Billed"]))
             case "changed data":
                 await service.decide(change_data)
             case "copied event":
@@ -309,7 +304,7 @@ if "outside" in SETTINGS:
     options = {name: SETTINGS[name] for name in names if name in SETTINGS}
     if "outside_ca" in SETTINGS:
         options["tls"] = ssl.create_default_context(cafile=SETTINGS["outside_ca"])
-    accounts.outside("mail", SETTINGS["outside"], headers=headers, hold_unauthorized="hold" in SETTINGS, **options)
+    accounts.outside("mail", SETTINGS["outside"], headers=headers, hold_unauthorized=SETTINGS.get("hold"), **options)
 if "personal" in SETTINGS:
     accounts.personal("Signed", ["name"], about="user")
 if "timer" in SETTINGS:

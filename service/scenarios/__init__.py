@@ -39,6 +39,5 @@ CAPABILITIES = {
     "as-of": "a handler can see its key's state as of its event",
     "tick-time": "a timer is told when its interval began",
     "listeners": "a service can handle a type without folding it",
-    "brackets": "a form may have nested fields",
     "demands": "a step can demand a guard or a version itself",
 }

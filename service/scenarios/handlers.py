@@ -113,14 +113,13 @@ def handlers_of_a_key_do_not_overlap_after_a_time_out(world):
 
 @rule("embedded")
 def slips_work_or_are_told(world):
-    """A slip works, or is told by a warning or an error: a second handler for a type, an empty key in a query, one type in the place of a list,
+    """A slip works, or is told by a warning or an error: an empty key in a query, one type in the place of a list,
     data that changes after `emit`, `emit` after its step, a copy of a published event, one follower too many."""
     world.serve()
     world.publish(event("Slipped", "k"))
     client = world.puppet()
     # The result if it works, and a word of the warning if it does not.
     slips = {
-        "second handler": ([1, 2], "Slipped"),
         "empty key": (0, "key"),
         "one type": (1, "type"),
         "changed data": ([1, 2], "Made"),

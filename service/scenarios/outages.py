@@ -74,9 +74,24 @@ def a_wait_at_the_bus_uses_up_no_deadline(world):
         late["event"]["data"]["call"]["deadline_ms"] += 900_000
         return late
 
-    same(outcomes(world, ["/429/429/201"])["/429/429/201"].get("status"), None)
+    same(outcomes(world, ["/503/503/201"])["/503/503/201"].get("status"), None)
     service.relay.change = excused
-    same(outcomes(world, ["/429/429/200"])["/429/429/200"].get("status"), 200)
+    same(outcomes(world, ["/503/503/200"])["/503/503/200"].get("status"), 200)
+
+
+@rule()
+def an_attempt_that_cannot_have_acted_uses_up_no_default_deadline(world):
+    """After 425, 429, or an attempt that was not sent, let the default deadline begin anew, for up to 30 days. It is the default if it is
+    600,000 ms, or the call has `dacapodefaultdeadline`. Without a key lifetime, do so only if no attempt may have acted."""
+    service, _ = begin(world, in_turn)
+
+    def status(path, **more):
+        return outcomes(world, [path], **more)[path].get("status")
+
+    tell_time(service.relay, 86400, applies=lambda frame: frame["token"]["attempt"] > 1)
+    same([status("/429/425/503/201"), status("/429/429/201", deadline=900), status("/503/429/201")], [201, None, None])
+    tell_time(service.relay, 31 * 86400, applies=lambda frame: frame["token"]["attempt"] > 1)
+    same(status("/429/429/200"), None)
 
 
 @rule()

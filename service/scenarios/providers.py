@@ -44,7 +44,7 @@ def a_decline_with_200_is_done_and_keeps_its_body(world: World) -> None:
     same((world.events(1, type="Heard")[0]["data"], len(outside.requests)), ({"status": 200, "body": body, "effect": "done"}, 1))
 
 
-@rule("brackets")
+@rule()
 def nested_fields_of_a_form_get_brackets(world: World) -> None:
     """Send nested fields of a form in brackets, and leave out those that are null. A list of plain values at its top repeats its name."""
     _, outside = begin(world, lambda _: reply(200))
@@ -55,15 +55,10 @@ def nested_fields_of_a_form_get_brackets(world: World) -> None:
 
 @rule()
 def names_with_brackets_are_sent_as_they_are(world: World) -> None:
-    """Send names with brackets as they are. If you lack *brackets*, send a nested field as JSON text, and warn once."""
-    service, outside = begin(world, lambda _: reply(200))
+    """Send names with brackets as they are."""
+    _, outside = begin(world, lambda _: reply(200))
     outcomes(world, ["/flat"], form=BRACKETS)
-    outcomes(world, ["/nested", "/again"], form={"metadata": {"order": 7}})
-    service.stop()
-    lacks_brackets = "brackets" in world.described["lacks"]
-    nested = ("metadata", '{"order":7}') if lacks_brackets else ("metadata[order]", "7")
-    same([fields(it) for it in outside.requests], [sorted(BRACKETS.items()), [nested], [nested]])
-    same(sum('["metadata[key]"]' in line for line in service.log), int(lacks_brackets))
+    same(fields(outside.requests[0]), sorted(BRACKETS.items()))
 
 
 @rule()

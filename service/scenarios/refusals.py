@@ -33,9 +33,9 @@ def a_refusal_is_in_doubt_after_an_attempt_that_may_have_acted(world):
     Log each final status that is no 2xx."""
     service, _ = begin(world, in_turn)
     shorten_pauses(service)
-    refused, unknown = ["/400", "/401", "/429/404", "/429/402"], ["/closed/401", "/500/402", "/504/429/422", "/303", "/424"]
+    refused, unknown = ["/400", "/403", "/429/404", "/429/402"], ["/closed/401", "/500/402", "/504/429/422", "/303", "/424"]
     expect(world, dict.fromkeys(refused, "refused") | dict.fromkeys(unknown, "unknown") | {"/closed/409/409/201": "done"})
-    service.logs("status 401, and is refused")
+    service.logs("status 403, and is refused")
     service.logs("status 422, and may have taken effect")
 
 
@@ -44,7 +44,7 @@ def a_conflict_is_certain_only_if_it_lasts(world):
     """Retry a 409 until the deadline if an earlier attempt may have acted, and else for eight attempts. Only the eighth can be certain."""
     service, outside = begin(world, in_turn)
     shorten_pauses(service)
-    expect(world, {"/409": "refused", "/409/201": "done", "/409/401": "unknown", f"/closed{'/409' * 9}/201": "done"})
+    expect(world, {"/409": "refused", "/409/201": "done", "/409/403": "unknown", f"/closed{'/409' * 9}/201": "done"})
     same(sum(it.path == "/409" for it in outside.requests), 8)
     outside.answer = lambda request: reply(409, retry_after=3600)
     expect(world, {"/until-the-deadline/409": "unknown"})
@@ -110,7 +110,7 @@ def a_call_that_is_asked_again_is_a_repeat(world):
     """A refusal other than 402 is in doubt if an earlier call of the key names the same idempotency key, and for ten minutes after
     you have noticed a restore."""
     begin(world, in_turn)
-    calls = [{"path": path, "idempotency_key": "same"} for path in ("/500/400", "/401", "/409/201", "/402")]
+    calls = [{"path": path, "idempotency_key": "same"} for path in ("/500/400", "/403", "/409/201", "/402")]
     world.publish(told("k", calls=[*calls, *[{"path": "/404", "idempotency_key": "other"}] * 2]))
     same([effect for _, effect in heard(world, "k", 6)], ["unknown", "unknown", "done", "refused", "refused", "unknown"])
     world.replace_log()
@@ -124,7 +124,7 @@ def any_later_bus_may_have_lost_calls(world):
     world.serve()
     world.back_up()
     world.replace_log()
-    shorten_pauses(world.service(outside=world.server(in_turn).address))
+    shorten_pauses(world.service(outside=world.server(in_turn).address, hold=False))
     expect(world, {"/409": "unknown", "/401": "unknown", "/400": "unknown", "/422": "unknown", "/402": "refused", "/404": "refused"})
 
 
@@ -142,6 +142,21 @@ def open_attempts_end_before_a_shutdown(world):
     answered.set()
     same(service.ended(), 0)
     same(([it["data"] for it in world.events(1, type="Answered")], len(outside.requests)), ([{"status": 402, "body": ""}], 1))
+
+
+@rule()
+def a_401_is_no_refusal(world):
+    """By default, retry after 401 beyond the deadline. But without a key lifetime, a 401 ends a call that may have acted."""
+    service, outside = begin(world, in_turn)
+    shorten_pauses(service)
+    expect(world, {"/401/401/201": "done"}, deadline=0.001)
+    same((outcomes(world, ["/503/401/201"])["/503/401/201"]["status"], service.stop()), (401, 0))
+    service = world.service("two", outside=outside.address, key_lifetime=86400)
+    shorten_pauses(service)
+    expect(world, {"/503/401/200": "done"})
+    service.stop()
+    world.service("three", outside=outside.address, hold=False)
+    expect(world, {"/401": "refused"})
 
 
 @rule()

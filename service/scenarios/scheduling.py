@@ -21,13 +21,23 @@ def timers_are_the_same_events_in_all_languages(world):
     the type. Handle the event that fires like any other, although it has your source."""
     world.serve()
     world.service()
-    timers = [echo(1, after=DAY), echo(2, name="gone", at=PAST), {"cancel": "gone"}, echo(3, after=0.05)]
+    timers = [echo(1, name="far", after=DAY), echo(2, name="gone", at=PAST), {"cancel": "gone"}, echo(3, after=0.05)]
     completion = world.handled(world.publish(with_timers("k", *timers)))
     asked = world.events(4, type="$TimerSet,$TimerCancelled", key="k")
     same([it["position"] for it in asked], completion["produced"])
-    written = [echo(1, name="Echo", after_ms=DAY * 1000), timers[1], {"name": "gone"}, echo(3, name="Echo", after_ms=50)]
+    written = [echo(1, name="far", after_ms=DAY * 1000), timers[1], {"name": "gone"}, echo(3, name="Echo", after_ms=50)]
     same([it["data"] for it in asked], written)
     same([(it["data"], it["correlation"]) for it in world.events(1, type="Echoed")], [(3, asked[0]["correlation"])])
+
+
+@rule()
+def a_timer_replaces_none_of_its_own_step(world):
+    """A step fails if it sets one key and name to two timers, unless it has cancelled the first."""
+    world.serve()
+    service = world.service()
+    world.handled(world.publish(with_timers("a", echo(1, after=DAY), {"cancel": "Echo"}, echo(2, after=DAY))))
+    world.publish(with_timers("b", echo(1, after=DAY), echo(2, after=DAY)))
+    assert "has set the timer Echo of b already" in service.relay.until("nack")["reason"]
 
 
 @rule()

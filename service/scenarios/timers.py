@@ -103,7 +103,7 @@ def a_failing_tick_is_told_and_the_next_one_comes(world):
     world.serve()
     world.publish(deposit(1, "stopped"))
     service = world.service(timer=0.1)
-    until(lambda: sum("again in its next interval" in line for line in service.log[:]) >= 3, "three failed ticks")
+    until(lambda: sum("it is tried again" in line for line in service.log[:]) >= 3, "three failed ticks")
     service.logs("the clock is stopped")
     same((world.events(type="Ticked,RequestAnswered"), list(service.failing_timers())), ([], ["sweep"]))
     assert service.failing_timers()["sweep"].endswith("failed in its handler"), "the error's text is only logged"
@@ -111,6 +111,16 @@ def a_failing_tick_is_told_and_the_next_one_comes(world):
     intervals(world, 1)
     until(lambda: service.failing_timers() is None)
     same(reported(world), ["error"])
+
+
+@rule()
+def a_failed_tick_is_tried_again_within_its_interval(world):
+    """Try a failed tick again within its interval: after a second, and then twice as late each time, up to ten minutes."""
+    world.serve()
+    world.publish(deposit(1, "stopped"))
+    world.service(timer=LONG).logs("the clock is stopped")
+    world.publish(deposit(-1, "stopped"))
+    same(intervals(world, 1)[0][0], 1)
 
 
 @rule()

@@ -93,7 +93,7 @@ pub trait Service: Clone + Send + Sync + 'static {
     }
 
     /// Does the work of a timer's interval: reads states and views, may emit events. Each instance may call it, and what
-    /// one of them emits takes effect. An error is logged and reported, and the next interval comes all the same.
+    /// one of them emits takes effect. After an error, which is logged and reported, it is tried again within its interval.
     ///
     /// A tick is one commit. For work that is due for many keys, use [`Context::schedule`].
     fn tick(&self, tick: &Tick<'_>, context: &mut Context<'_, Self::State>) -> Result<(), Interrupt> {
@@ -111,6 +111,13 @@ pub trait Service: Clone + Send + Sync + 'static {
     fn key_lifetime(&self, outside: &ServiceName) -> Option<std::time::Duration> {
         let _ = outside;
         None
+    }
+
+    /// Whether a call that this outside answers with 401 is retried until the credentials work, as it is by default.
+    /// Otherwise that status is its outcome.
+    fn holds_unauthorized(&self, outside: &ServiceName) -> bool {
+        let _ = outside;
+        true
     }
 
     /// The header in which this outside takes the idempotency key, such as `PayPal-Request-Id`. The default is `Idempotency-Key`.
@@ -156,7 +163,8 @@ pub trait Service: Clone + Send + Sync + 'static {
     }
 
     /// Called when the events of a request were refused as inconsistent; see [`hears_of`](Self::hears_of). It may emit
-    /// other events. When they are in the log, the request gets the answer that its route returned.
+    /// other events. When they are in the log, the request gets the answer that its route returned. If it emits none,
+    /// the request runs again.
     fn inconsistent(
         &self,
         inconsistent: &Inconsistent<'_>,

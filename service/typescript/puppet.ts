@@ -255,7 +255,6 @@ async function idsOf(events: AsyncIterable<{ id: string }>): Promise<string[]> {
 
 async function slip(name: string): Promise<unknown> {
   const service = new Service<number, { Slipped: null; Made: { n: number } }>(name, () => 0, { warn: (text) => say({ warns: name, text }) });
-  if (name === "second handler") for (const n of [1, 2]) service.on("Slipped", (_, step) => step.emit("Made", name, { n }));
   await service.start();
   const [data, later] = [{ n: 0 }, [] as (() => void)[]];
   switch (name) {
@@ -265,9 +264,6 @@ async function slip(name: string): Promise<unknown> {
       return (await idsOf(service.query({ types: "Slipped" as never }))).length;
     case "followers":
       return (await Promise.all(Array.from({ length: 17 }, () => service.follow({ types: ["Slipped"] }).next()))).length;
-    case "second handler":
-      await service.follow({ types: ["Made"] }).next();
-      break;
     case "changed data":
       await service.decide((step) => {
         for (data.n of [1, 2]) step.emit("Made", name, data);

@@ -16,7 +16,7 @@ pub(crate) struct OutsideArguments {
     /// A file with headers for every call to that external service, one `Name: value` per line; it is read again for each attempt
     #[arg(long = "outside-headers", value_name = "NAME=FILE", value_parser = parse_pair)]
     headers: Vec<(String, String)>,
-    /// Hold the calls to that external service at 401 and 403 until its credentials work
+    /// Hold the calls to that external service at 403 too, and not only at 401, until its credentials work
     #[arg(long = "outside-hold-unauthorized", value_name = "NAME")]
     held: Vec<String>,
     /// Trust only the certificates in this PEM file for that external service

@@ -2,7 +2,8 @@
 //!
 //! * **Time in which no attempt could be made is added to `deadline_ms`**: a stop, a pause of the service, a backlog. Only
 //!   attempts and the pauses after them use the deadline up. An attempt counts for at most its timeout, since a courier may
-//!   hold a call for its rate limit. The field itself is changed, so that couriers need no code for it.
+//!   hold a call for its rate limit. The field itself is changed, so that couriers need no code for it. An
+//!   attribute says if it was the default, which attempts that cannot have acted do not use up either.
 //! * **A courier may report that a call is *untried*: no attempt so far can have taken effect.** The next delivery passes
 //!   that on, whoever gets it. A delivery that ends without this report leaves the call in doubt.
 //!
@@ -15,7 +16,7 @@ use serde_json::value::RawValue;
 
 use super::{Bus, calls::is_call_of, existing::Existing};
 use crate::{
-    call::{UNTRIED, WAIT_MS_MAX},
+    call::{DEFAULT_DEADLINE, DEFAULT_DEADLINE_MS, UNTRIED, WAIT_MS_MAX},
     event::{Data, Event},
     names::{Key, ServiceName},
     time::WallTime,
@@ -58,9 +59,11 @@ impl Bus {
         let since = history.counted_until.replace(now).unwrap_or(deliver.event.time);
         // The clock may have been set back.
         history.waited = (history.waited + now.since(since)).min(now.since(deliver.event.time));
+        let mut has_changed_default = false;
         if history.waited >= WAIT_MIN
             && let Some(data) = with_later_deadline(&deliver.event.data, history.waited)
         {
+            has_changed_default = millis_of(&deliver.event, "deadline_ms") == Some(DEFAULT_DEADLINE_MS);
             Arc::make_mut(&mut deliver.event).data = data;
         }
         let attempt = deliver.token.attempt;
@@ -75,6 +78,9 @@ impl Bus {
         {
             Arc::make_mut(&mut deliver.event).attributes = attributes;
         }
+        if has_changed_default && let Ok(attributes) = deliver.event.attributes.clone().with(DEFAULT_DEADLINE, "true") {
+            Arc::make_mut(&mut deliver.event).attributes = attributes;
+        }
     }
 
     /// Records that a courier is about to pause the open call of a lane after an attempt.
@@ -84,7 +90,8 @@ impl Bus {
         let (Some(first), Some(open)) = (lane.pending.front(), lane.open.front()) else { return };
         let held = now.monotonic.since(open.since);
         // What the courier held it for beyond the timeout was waiting. The coming pause is not, so counting resumes after it.
-        lane.call.waited += held.saturating_sub(timeout_of(&first.event).unwrap_or(held));
+        let timeout = millis_of(&first.event, "timeout_ms").map_or(held, Duration::from_millis);
+        lane.call.waited += held.saturating_sub(timeout);
         lane.call.counted_until = Some(WallTime(now.wall.0.saturating_add(pause.as_micros() as u64)));
     }
 
@@ -100,9 +107,9 @@ impl Bus {
     }
 }
 
-fn timeout_of(call: &Event) -> Option<Duration> {
+fn millis_of(call: &Event, field: &str) -> Option<u64> {
     let data: serde_json::Value = call.data.to().ok()?;
-    data["call"]["timeout_ms"].as_u64().map(Duration::from_millis)
+    data["call"][field].as_u64()
 }
 
 /// Extends a call's deadline, and keeps the text of all other values. `None` if it is no call, or is at the maximum.

@@ -34,7 +34,7 @@ def credentials() -> dict[str, str]:
 
 
 service = Service("orders", Order, retry_parked=True)
-service.outside("payments", PAYMENTS, headers=credentials, hold_unauthorized=True, key_lifetime=24 * 3600)
+service.outside("payments", PAYMENTS, headers=credentials, key_lifetime=24 * 3600)
 service.personal("OrderPlaced", ["name"], about="customer")
 service.form("OrderPlaced")(Placed.of)
 

@@ -22,5 +22,5 @@ async fn main() -> anyhow::Result<()> {
     }
     let port = std::env::var("PORT").unwrap_or_else(|_| "8080".to_owned());
     let runner = ServiceRunner::new(orders(Settings::default()), &bus).listen(format!("127.0.0.1:{port}"));
-    Ok(runner.outside("payments", payments.hold_unauthorized()).run().await?)
+    Ok(runner.outside("payments", payments).run().await?)
 }

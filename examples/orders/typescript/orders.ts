@@ -26,7 +26,7 @@ async function credentials(): Promise<Record<string, string>> {
 }
 
 export const service = new Service<Order, Events>("orders", () => ({ status: "unknown", pence: 0 }), { retryParked: true })
-  .outside("payments", PAYMENTS, { headersFrom: credentials, holdUnauthorized: true, keyLifetimeMs: 24 * 3_600_000 })
+  .outside("payments", PAYMENTS, { headersFrom: credentials, keyLifetimeMs: 24 * 3_600_000 })
   .personal("OrderPlaced", ["name"], { about: "customer" })
   .form("OrderPlaced", placedOf)
   .fold(MOVES, (order, event) => ({ status: STATUSES[event.type], pence: event.type === "OrderPlaced" ? event.data.pence : order.pence }));

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use dacapo_core::{
     Attributes, Event, EventId, Key, NodeName, Position, Receipt, Term, Timestamp, Version, WallTime,
     bookkeeping::CALL_REQUESTED,
-    call::{DELIVERED, UNTRIED},
+    call::{DEFAULT_DEADLINE, DELIVERED, UNTRIED},
     digest::StableHasher,
     store::Recovered,
     trace::{Frame, Record, What},
@@ -437,7 +437,7 @@ fn as_stored(event: &Arc<Event>, log: &Log) -> Arc<Event> {
     if let Some(entry) = log.at(event.position).filter(|entry| has_only_later_deadline(&event, &entry.event)) {
         Arc::make_mut(&mut event).data = entry.event.data.clone();
     }
-    let is_added = |name: &str| name == DELIVERED || name == UNTRIED;
+    let is_added = |name: &str| [DEFAULT_DEADLINE, DELIVERED, UNTRIED].contains(&name);
     if event.attributes.iter().any(|(name, _)| is_added(name)) {
         let stored = event.attributes.iter().filter(|(name, _)| !is_added(name));
         let stored = stored.map(|(name, value)| (name.to_owned(), value.to_owned())).collect();

@@ -13,6 +13,9 @@ from .events import Event, Frame
 
 # Of an answer's body, and of what a call is about. Both fit into one event, however much has to be escaped.
 BODY_BYTES_MAX = 128 << 10
+DEFAULT_DEADLINE_MS = 600_000
+# By this attribute the bus says that the deadline was the default before it added waits to it.
+DEFAULT_DEADLINE = "dacapodefaultdeadline"
 WAIT_MS_MAX = 30 * 24 * 3_600_000
 
 _RESERVED_HEADERS = {"host", "content-length", "transfer-encoding", "connection", "idempotency-key"}

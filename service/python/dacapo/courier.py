@@ -58,7 +58,7 @@ class _Progress:
     not_before: float = -math.inf
     """What `Retry-After` has asked for. A bus that restarts ends a pause early."""
     held_for: float = 0
-    """From the commit to the end of its last wait for credentials. The deadline is so much later."""
+    """From the commit to the end of its last wait for credentials, or for a provider that has processed nothing. The deadline is so much later."""
     doubt: Doubt = field(default_factory=Doubt)
     broken_bodies: BrokenBodies = field(default_factory=BrokenBodies)
     earlier: list[float] | None = None
@@ -255,7 +255,7 @@ class Courier(Instance[None]):
     async def _is_last(self, event: Event, progress: _Progress, reply: Reply) -> bool:
         """Whether the status of this reply is the call's response."""
         call, status, doubt = event.data["call"], reply.outcome.status, progress.doubt
-        if self._outside.holds(reply) or not is_final(call, status):
+        if self._outside.holds(reply, doubt.may_have_acted) or not is_final(call, status):
             return False
         if doubt.depends_on_earlier_calls(status):
             doubt.is_asked_again = await self._is_asked_again(event)
@@ -282,9 +282,10 @@ class Courier(Instance[None]):
         """Returns the outcome instead, if there can be no other attempt."""
         call, why, at_least = event.data["call"], progress.last_failure, reply.retry_after
         to_deadline, to_expiry = progress.to_deadline(), progress.left(call.get("expiry_ms", math.inf))
-        if self._outside.holds(reply):
+        if is_held := self._outside.holds(reply, progress.doubt.may_have_acted):
             why = progress.last_failure = f"{why}, held until the credentials work"
             at_least = min(at_least, HELD_PAUSE_MAX)
+        if is_held or self._renews_deadline(event, progress, reply):
             wait = max(progress.next_pause(), at_least)
             progress.held_for = time.monotonic() + wait - progress.committed
         elif to_deadline <= at_least and progress.deadline_ms < call.get("expiry_ms", math.inf):
@@ -299,6 +300,13 @@ class Courier(Instance[None]):
         progress.not_before = time.monotonic() + at_least
         await self._pause(progress, wait, why)
         return None
+
+    def _renews_deadline(self, event: Event, progress: _Progress, reply: Reply) -> bool:
+        """An attempt that cannot have acted uses up no default deadline, for up to 30 days."""
+        is_unprocessed = reply.outcome.status in (425, 429) or reply.sent != "perhaps"
+        is_default = event.data["call"]["deadline_ms"] == calls.DEFAULT_DEADLINE_MS or calls.DEFAULT_DEADLINE in event.attributes
+        is_in_time = (self._age(event) + reply.retry_after) * 1000 < calls.WAIT_MS_MAX
+        return is_unprocessed and is_default and is_in_time and self._outside.may_wait(progress.doubt.may_have_acted)
 
     async def _pause(self, progress: _Progress, seconds: float, why: str) -> None:
         if not progress.broken_bodies.first:

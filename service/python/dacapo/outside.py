@@ -53,7 +53,7 @@ class Outside:
         tls: ssl.SSLContext | None,
         rate: float | None = None,
         at_once: int | None = None,
-        hold_unauthorized: bool = False,
+        hold_unauthorized: bool | None = None,
         key_lifetime: float | None = None,
         keep_connections: bool = False,
         header_names: HeaderNames | None = None,
@@ -78,8 +78,14 @@ class Outside:
             attributes[KEY_LIFETIME] = str(round(self.key_lifetime * 1000))
         return attributes
 
-    def holds(self, reply: Reply) -> bool:
+    def may_wait(self, may_have_acted: bool) -> bool:
+        """Whether a call may be repeated days later. Without a key lifetime, nothing would keep that from acting twice."""
+        return self.key_lifetime is not None or not may_have_acted
+
+    def holds(self, reply: Reply, may_have_acted: bool) -> bool:
         """Whether the call waits until the credentials work."""
+        if self._holds_unauthorized is None:
+            return reply.outcome.status == 401 and self.may_wait(may_have_acted)
         return self._holds_unauthorized and (reply.outcome.status in (401, 403) or reply.sent == "lacks headers")
 
     async def attempt(self, request: Frame, timeout: float) -> Reply:

@@ -87,7 +87,6 @@ class Service(Bus, Generic[S]):
 
         It must depend on the event alone. If it raises, the event is `Unreadable`.
         """
-        self.__demand_stopped("a form")
         return self.__registrar("form", self.__definition.forms, types)
 
     def every(self, interval: float | timedelta, name: str) -> Callable[[TickHandler[S]], TickHandler[S]]:
@@ -114,7 +113,7 @@ class Service(Bus, Generic[S]):
         address: str,
         *,
         headers: Headers | None = None,
-        hold_unauthorized: bool = False,
+        hold_unauthorized: bool | None = None,
         key_lifetime: float | None = None,
         key_header: str | None = None,
         response_headers: Iterable[str] = (),
@@ -125,8 +124,10 @@ class Service(Bus, Generic[S]):
     ) -> None:
         """Names another system that steps may `call`. Its address and these headers enter no log.
 
-        `headers` may be a function, plain or async. It runs before each attempt, so let it cache what is costly. With
-        `hold_unauthorized`, calls are retried after 401 and 403 until the credentials work, whatever their deadlines.
+        `headers` may be a function, plain or async. It runs before each attempt, so let it cache what is costly.
+
+        A call that gets 401 is retried until the credentials work, whatever its deadline. With `hold_unauthorized=True`, so is one that
+        gets 403. With `False`, both statuses are final.
 
         `key_lifetime` has the seconds for which it remembers an idempotency key. After that, a call that may have taken effect is not
         sent again under its key, and ends as unknown. With 0, a call takes effect at most once. By default it is sent however late.
@@ -274,19 +275,19 @@ class Service(Bus, Generic[S]):
     def __registrar(self, what: str, functions: dict[str, F], types: tuple[str, ...]) -> Callable[[F], F]:
         service = self.__definition.name
         if not types or not all(isinstance(type, str) for type in types):
-            log.warning("a %s of %s is never called; name each of its types as a text", what, service)
+            raise ValueError(f"a {what} of {service} would never be called; name each of its types as a text")
 
         def register(function: F) -> F:
             if inspect.isgeneratorfunction(function) or inspect.isasyncgenfunction(function):
-                log.warning("the %s of %s for %s is a generator, so its body does not run; take `yield` out", what, service, types)
+                raise TypeError(f"the {what} of {service} for {types[0]} is a generator, so its body would not run; take `yield` out")
             if what != "handler" and inspect.iscoroutinefunction(function):
-                log.warning("the %s of %s for %s is not awaited; take `async` out", what, service, types)
+                raise TypeError(f"the {what} of {service} for {types[0]} would not be awaited; take `async` out")
             for type in types:
                 if functions.get(type, function) != function:
-                    log.warning("a second %s of %s for %s replaces the first; let one function do both", what, service, type)
-                elif self.__is_running():
-                    log.warning("the %s of %s for %s misses events until it reconnects; add it before `start`", what, service, type)
-                functions[type] = function
+                    raise ValueError(f"{service} has a {what} for {type} already; let one function do both")
+                if type not in functions:
+                    self.__demand_stopped(f"a {what} for {type}")
+            functions.update(dict.fromkeys(types, function))
             return function
 
         return register

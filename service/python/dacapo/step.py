@@ -41,6 +41,7 @@ class Step(Generic[S]):
         self._folded, self._reach = folded, Reach()
         self._read: dict[str, int] = {}
         self._events: list[NewEvent] = []
+        self._timers: dict[tuple[str, str], object] = {}
         self._result: Any = None
         self._has_seen_states = self._has_ended = self._has_succeeded = False
         self._side_tasks = SideTasks()
@@ -69,10 +70,7 @@ class Step(Generic[S]):
     def emit(self, type: str, key: str, data: Any = None) -> None:
         """Adds an event to what this step produces, with a copy of the data."""
         if self._has_ended:
-            log.warning("%s of %s is not published, since its step has ended; await all that emits", type, key)
-            # Of a step that has failed, nothing is committed.
-            if self._report and self._has_succeeded:
-                self._report.emitted_late(type, key)
+            self._refuse_late(type, key)
         else:
             self._events.append(NewEvent(type, key, plain(data), id=""))
             if self._report:
@@ -91,13 +89,18 @@ class Step(Generic[S]):
         """Has the bus append an event once, `after` so many seconds from the commit, or `at` a time.
 
         `at` has a time zone, or is in microseconds since 1970 like `Event.time`. The timer replaces the one that this service has
-        under the same key and `name`, which is the type by default.
+        under the same key and `name`, which is the type by default. If this very step has set that one, it is an error.
         """
-        self.emit(schedule.SET, key, schedule.setting(type, key, data, type if name is None else name, after, at))
+        name = type if name is None else name
+        timer = schedule.setting(type, key, data, name, after, at)
+        if self._timers.setdefault((key, name), timer) != timer:
+            raise ValueError(f"this step has set the timer {name} of {key} already; give each a `name`, or cancel the first")
+        self.emit(schedule.SET, key, timer)
 
     def cancel(self, key: str, name: str) -> None:
         """Cancels a timer of this service, if it still waits. An event that it has already appended is handled all the same."""
         self.emit(schedule.CANCELLED, key, schedule.cancelling(key, name))
+        self._timers.pop((key, name), None)
 
     def call(
         self,
@@ -152,6 +155,16 @@ class Step(Generic[S]):
         attributes = self._outsides[outside].attributes() if isinstance(self._outsides, Mapping) else None
         if attributes and not self._has_ended:
             self._events[-1] = replace(self._events[-1], attributes=attributes)
+
+    def _refuse_late(self, type: str, key: str) -> None:
+        """Of a step that has failed, nothing is committed, so nothing is lost."""
+        if not self._has_succeeded:
+            return
+        if self._report:
+            self._report.emitted_late(type, key)
+        # A task that nobody awaits may keep its exception to itself.
+        log.error(why := f"{type} of {key} is not published, since its step has ended; await all that emits")
+        raise BusError(why)
 
     async def _take(self, decision: Callable[[Self], object], handler: object = None, event: Event | None = None) -> Self:
         """Runs the user's function on this step, and waits for the reads that it has begun."""

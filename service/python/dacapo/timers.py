@@ -22,6 +22,8 @@ HELD = "timers have no effect"
 RESTARTS_MAX = 8
 # Each report stays in the log, so a timer makes at most one in so many seconds.
 REPORT_EVERY = 60.0
+# The first and the longest delay before a tick that has failed is tried again.
+RETRY_FIRST, RETRY_MAX = 1.0, 600.0
 
 
 class Ticker(Generic[S]):
@@ -37,12 +39,12 @@ class Ticker(Generic[S]):
     async def run(self) -> None:
         """Ticks until it is cancelled."""
         instance, every_us, done = self._instance, self._timer.every_us, None
-        task = asyncio.current_task()
+        task, retry_at, retry_delay = asyncio.current_task(), math.inf, 0.0
         while task and not task.cancelling() and not instance.link.failure:
             interval, passed_us = divmod(time.time_ns() // 1000, every_us)
             # What has taken effect in this interval may have gone with a former log.
             due = interval, instance.replacements
-            if due == done or not instance.link.is_usable:
+            if (due == done and time.monotonic() < retry_at) or not instance.link.is_usable:
                 await asyncio.sleep(min((every_us - passed_us) / 1e6, LOOK_EVERY))
                 continue
             try:
@@ -55,7 +57,8 @@ class Ticker(Generic[S]):
                 if isinstance(error, Unanswered | TimeoutError) and not instance.link.is_usable:
                     continue
                 await self._failed(error)
-            done = due
+            retry_delay = min(max(retry_delay * 2, RETRY_FIRST), RETRY_MAX) if self.trouble else 0.0
+            done, retry_at = due, time.monotonic() + (retry_delay or math.inf)
 
     async def _tick(self, interval: int) -> None:
         service, restarts = self._instance.source, itertools.count()
@@ -91,7 +94,7 @@ class Ticker(Generic[S]):
 
     async def _failed(self, error: BaseException) -> None:
         if not (isinstance(error, Refused) and HELD in str(error)):
-            log.error("the timer %s of %s fails; it is called again in its next interval", self.name, self._instance.source, exc_info=error)
+            log.error("the timer %s of %s fails; it is tried again", self.name, self._instance.source, exc_info=error)
             # The health check needs no token, and an error's text may hold personal values.
             if isinstance(error, Refused):
                 await self._report("refused", "was refused by the bus")

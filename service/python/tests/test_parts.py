@@ -24,7 +24,7 @@ from uuid import UUID
 import pydantic
 from websockets.sync.server import serve
 
-from dacapo import Fixture, Inconsistent, NewEvent, Outcome, Refused, Service, Unreadable, ids
+from dacapo import BusError, Fixture, Inconsistent, NewEvent, Outcome, Refused, Service, Unreadable, ids
 from dacapo.data import plain
 from dacapo.fold_report import canonical
 from dacapo.handlers import SLICE, Handlers
@@ -266,13 +266,13 @@ class Timers(unittest.IsolatedAsyncioTestCase):
         service.on("Due")(lambda event, step: step.schedule("Due", event.key, "next", after=month))
 
         def subscribe(step):
-            step.schedule("Due", "ann", "replaced", after=1)
             step.schedule("Due", "ann", "first", after=month)
             step.schedule("Reminded", "ann", "early", at=datetime.fromisoformat("1970-01-06T01:00+01:00"))
             step.schedule("Reminded", "ann", "cancelled", after=1, name="other")
             step.cancel("ann", "other")
 
-        asked, *_ = await (fixture := Fixture(service)).decide(subscribe)
+        await (fixture := Fixture(service)).decide(lambda step: step.schedule("Due", "ann", "replaced", after=1))
+        asked, *_ = await fixture.decide(subscribe)
         self.assertEqual(await fixture.advance(4), [])
         fired = [it for it in await fixture.advance(2 * month - timedelta(seconds=4)) if "timer" in it.attributes]
         self.assertEqual([(it.data, it.time / 86_400e6) for it in fired], [("early", 5), ("first", 30), ("next", 60)])
@@ -323,7 +323,38 @@ class Timers(unittest.IsolatedAsyncioTestCase):
             committed.set()
             await asyncio.wait(tasks)
         self.assertIn("Taken of late is not published", logs.output[0])
+        self.assertIsInstance(tasks[2].exception(), BusError)
         self.assertEqual(len(fixture.events), 2)
+
+    def test_a_function_that_would_not_run_is_refused(self):
+        def generator(event, step):
+            yield
+
+        async def awaited(state, event):
+            return state
+
+        service = Service("shop", int)
+        service.on("Taken")(print)
+        for register, function, why in [
+            (service.on("Added", "Taken"), repr, "has a handler for Taken already"),
+            (service.on("Added"), generator, "is a generator"),
+            (service.fold("Added"), awaited, "would not be awaited"),
+        ]:
+            self.assertRaisesRegex((TypeError, ValueError), why, register, function)
+        self.assertRaisesRegex(ValueError, "would never be called", service.on, print)
+
+    async def test_a_timer_replaces_none_of_its_own_step(self):
+        def remind(step, *, cancels):
+            step.schedule("Due", "a", after=1)
+            step.schedule("Due", "a", after=2, name="other")
+            if cancels:
+                step.cancel("a", "Due")
+            step.schedule("Due", "a", after=3)
+
+        fixture = Fixture(Service("shop", int))
+        await fixture.decide(lambda step: remind(step, cancels=True))
+        with self.assertRaisesRegex(ValueError, "has set the timer Due of a already"):
+            await fixture.decide(lambda step: remind(step, cancels=False))
 
     async def test_a_step_fails_with_a_task_that_has_read_for_it(self):
         fixture, tasks = Fixture(service := Service("shop", int)), []

@@ -249,6 +249,11 @@ impl<'a, State: Default> Context<'a, State> {
         self.ran.emitted.push(EmittedEvent { event_type, key, data: Data::of(data), first: false, explicit: None });
     }
 
+    /// The types and data of what this step has emitted on a key so far.
+    pub(crate) fn emitted_on(&self, key: &Key) -> impl DoubleEndedIterator<Item = (&EventType, &Data)> {
+        self.ran.emitted.iter().filter(move |it| it.key == *key).map(|it| (&it.event_type, &it.data))
+    }
+
     /// Emits the first event of a key: the key must have none.
     #[track_caller]
     pub fn emit_first<T: Serialize + ?Sized>(&mut self, event_type: EventType, key: Key, data: &T) {

@@ -139,6 +139,7 @@ any_service! {
     fn timers() -> Vec<Timer>;
     fn outsides() -> Vec<ServiceName>;
     fn key_lifetime(outside: &ServiceName) -> Option<Duration>;
+    fn holds_unauthorized(outside: &ServiceName) -> bool;
     fn key_header(outside: &ServiceName) -> Option<String>;
     fn response_headers(outside: &ServiceName) -> Vec<String>;
     fn personal() -> Vec<Rule>;

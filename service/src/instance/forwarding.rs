@@ -21,6 +21,9 @@ macro_rules! forward_to {
     (@key_lifetime $f:ident) => {
         $crate::forward_to!(@asks $f.key_lifetime(outside: &dacapo_core::ServiceName) -> Option<std::time::Duration>);
     };
+    (@holds_unauthorized $f:ident) => {
+        $crate::forward_to!(@asks $f.holds_unauthorized(outside: &dacapo_core::ServiceName) -> bool);
+    };
     (@header_names $f:ident) => {
         $crate::forward_to!(@asks $f.header_names(outside: &dacapo_core::ServiceName) -> $crate::outside::HeaderNames);
     };

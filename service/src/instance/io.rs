@@ -106,6 +106,12 @@ pub trait Machine: Send {
         let _ = outside;
         None
     }
+    /// [Whether](crate::Service::holds_unauthorized) a call to this outside that gets 401 is held.
+    #[doc(hidden)]
+    fn holds_unauthorized(&self, outside: &ServiceName) -> bool {
+        let _ = outside;
+        true
+    }
     /// The headers that it names for this outside.
     #[doc(hidden)]
     fn header_names(&self, outside: &ServiceName) -> crate::outside::HeaderNames {

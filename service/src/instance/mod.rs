@@ -552,6 +552,10 @@ impl Machine for AnyInstance {
         self.service.key_lifetime(outside)
     }
 
+    fn holds_unauthorized(&self, outside: &ServiceName) -> bool {
+        self.service.holds_unauthorized(outside)
+    }
+
     fn header_names(&self, outside: &ServiceName) -> crate::outside::HeaderNames {
         crate::outside::HeaderNames::new(self.service.key_header(outside), self.service.response_headers(outside))
     }

@@ -48,7 +48,7 @@ impl<S: Service> Instance<S> {
 
 impl<S: Service> Machine for Instance<S> {
     forward_to!(inner: poll_timeout, routes, timers, outsides, key_lifetime, header_names, incarnation, catching_up);
-    forward_to!(inner: logs_replaced, undeclared, failing_timers, known_types);
+    forward_to!(inner: holds_unauthorized, logs_replaced, undeclared, failing_timers, known_types);
     forward_to!(inner: has_personal_fields, has_read_models, stale_read_model, has_failing_read_model);
     forward_to!(inner: keep_data_in, allow_early_deliveries, record_forgettings);
     forward_to!(inner: record_times, catch_panics, trace_request, check_invariants, digest);

@@ -402,6 +402,7 @@ impl AnyInstance {
         }
         self.fetches.want_all(&ran.all_missing, Waiter::Request(id));
         self.end_turn(Waiter::Request(id), result.as_ref().err());
+        let is_unreplaced = was_refused && result.is_ok() && ran.emitted.is_empty();
         // A run that has lacked something is void. Each `waits_` function that returns `true` sees to it that the request is woken.
         let response = match (ran.missing.clone(), result) {
             (Some(key), _) | (None, Err(Interrupt::Missing(key))) => return self.await_state(&key, id),
@@ -414,6 +415,11 @@ impl AnyInstance {
             (None, Ok(response)) => response,
         };
         self.queries.forget(&ran.queried);
+        // With nothing in place of the refused events, the route's response would report what has not happened.
+        if is_unreplaced {
+            self.requests.open.entry(id).and_modify(|open| open.refused = None);
+            return self.runnable.push_back(Waiter::Request(id));
+        }
         let at_least = ran.at_least.max(request.at_least.unwrap_or_default());
         if ran.viewed && !self.view_suffices(Waiter::Request(id), at_least) {
             return;
@@ -422,8 +428,8 @@ impl AnyInstance {
         if keeps_events && !ran.emitted.is_empty() {
             return self.publish(id, ran, response);
         }
-        // A response that depends on states is stored without events. So is that of a route whose events were refused.
-        let depends_on_states = was_refused || !ran.reads.is_empty();
+        // A response that depends on states is stored without events.
+        let depends_on_states = !ran.reads.is_empty();
         if response.status < 500 && depends_on_states && self.may_have_an_effect(id) {
             return self.publish(id, HandlerRun { emitted: Vec::new(), unguarded: false, ..ran }, response);
         }

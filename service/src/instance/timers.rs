@@ -1,7 +1,8 @@
 //! Runs the timers of periodic jobs. Each tick is a request that the instance sends to itself.
 //!
 //! The request's idempotency key is the number of the interval, so each interval takes effect once, however many
-//! instances and restarts there are. The request is repeated until its outcome is known. The wall clock is checked after
+//! instances and restarts there are. The request is repeated until it succeeds, or its interval is over.
+//! The wall clock is checked after
 //! every input, so that a jump is noticed within a heartbeat.
 
 use std::{collections::BTreeMap, time::Duration};
@@ -199,8 +200,9 @@ impl AnyInstance {
         }
         let flaw = (*status >= 400).then(|| format!("{place}: the timer {timer} fails with {status}: {body}"));
         if let Some(flaw) = &flaw {
-            tracing::error!(timer, "{flaw}; it is called again in its next interval");
+            tracing::error!(timer, "{flaw}; it is tried again");
             running.health.record_failure(cause);
+            running.retry_at = Some(self.now.monotonic + running.health.next_retry_delay());
         } else {
             running.health.record_success();
         }

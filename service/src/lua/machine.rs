@@ -30,7 +30,8 @@ impl LuaMachine {
 impl Machine for LuaMachine {
     crate::forward_to! {
         instance: allow_early_deliveries, catching_up, check_invariants, digest,
-        failing_timers, has_personal_fields, header_names, incarnation, key_lifetime, known_types, logs_replaced, outsides, record_times,
+        failing_timers, has_personal_fields, header_names, holds_unauthorized, incarnation, key_lifetime,
+        known_types, logs_replaced, outsides, record_times,
         record_forgettings, routes, timers, trace_request, undeclared
     }
 

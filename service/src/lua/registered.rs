@@ -39,6 +39,14 @@ impl DeclaredActions {
     }
 }
 
+/// What a service has said of an external service.
+#[derive(Debug)]
+pub(super) struct OutsideOptions {
+    pub(super) key_lifetime: Option<std::time::Duration>,
+    pub(super) holds_unauthorized: bool,
+    pub(super) header_names: crate::outside::HeaderNames,
+}
+
 /// What a script registered.
 #[derive(Debug, Default)]
 pub(super) struct Registrations {
@@ -61,10 +69,7 @@ pub(super) struct Registrations {
     pub(super) personal: Vec<dacapo_core::personal::Rule>,
     /// The external services that a service calls. In a workload, each has the function that mocks it.
     pub(super) outsides: BTreeMap<ServiceName, Option<Handler>>,
-    /// How long each external service remembers an idempotency key.
-    pub(super) key_lifetimes: BTreeMap<ServiceName, std::time::Duration>,
-    /// The header names that the service declares for each external service.
-    pub(super) header_names: BTreeMap<ServiceName, crate::outside::HeaderNames>,
+    pub(super) outside_options: BTreeMap<ServiceName, OutsideOptions>,
     /// Workloads only: what must happen in some run.
     pub(super) situations: BTreeMap<String, Handler>,
     /// Workloads only: what must hold when a run is over.

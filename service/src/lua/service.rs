@@ -553,15 +553,20 @@ impl Service for LuaService {
     }
 
     fn key_lifetime(&self, outside: &ServiceName) -> Option<std::time::Duration> {
-        self.vm.registered.key_lifetimes.get(outside).copied()
+        self.vm.registered.outside_options.get(outside)?.key_lifetime
+    }
+
+    fn holds_unauthorized(&self, outside: &ServiceName) -> bool {
+        self.vm.registered.outside_options.get(outside).is_none_or(|options| options.holds_unauthorized)
     }
 
     fn key_header(&self, outside: &ServiceName) -> Option<String> {
-        self.vm.registered.header_names.get(outside)?.key.clone()
+        self.vm.registered.outside_options.get(outside)?.header_names.key.clone()
     }
 
     fn response_headers(&self, outside: &ServiceName) -> Vec<String> {
-        self.vm.registered.header_names.get(outside).map(|names| names.response_headers.clone()).unwrap_or_default()
+        let options = self.vm.registered.outside_options.get(outside);
+        options.map(|options| options.header_names.response_headers.clone()).unwrap_or_default()
     }
 
     fn hears_of(&self, event_type: &EventType) -> bool {

@@ -6,7 +6,7 @@ use base64::{Engine as _, engine::general_purpose::STANDARD};
 use dacapo_core::{
     Data, EventType, ServiceName,
     bookkeeping::CALL_REQUESTED,
-    call::{CallRequest, WAIT_MS_MAX},
+    call::{CallRequest, DEFAULT_DEADLINE_MS, WAIT_MS_MAX},
     uri::encoded,
 };
 use http::{
@@ -76,7 +76,7 @@ impl Call {
         Self {
             to: outside.to_owned(),
             request: CallRequest { method: method.to_ascii_uppercase(), path: path.into(), ..CallRequest::default() },
-            deadline_ms: 600_000,
+            deadline_ms: DEFAULT_DEADLINE_MS,
             timeout_ms: 10_000,
             expiry_ms: None,
             retry_on: Vec::new(),
@@ -167,7 +167,8 @@ impl Call {
     }
 
     /// For how long the call is repeated; the default is 10 minutes. Time in which no attempt can be made does not count,
-    /// such as a stop of the service or a backlog. To bound the call's age, give it an [`expiry`](Self::expiry).
+    /// such as a stop of the service or a backlog. The default begins anew after an attempt that cannot have acted, for up to
+    /// 30 days. To bound the call's age, give it an [`expiry`](Self::expiry).
     pub fn deadline(self, deadline: Duration) -> Self {
         Self { deadline_ms: u64::try_from(deadline.as_millis()).unwrap_or(u64::MAX), ..self }
     }

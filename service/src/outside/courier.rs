@@ -96,6 +96,17 @@ enum SendStatus {
     LacksHeaders,
 }
 
+/// Which calls are retried until the credentials work, instead of ending with their status.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Hold {
+    Nothing,
+    /// Those that get 401.
+    Unauthorized,
+    /// Those that get 401 or 403, or whose headers cannot be made.
+    #[cfg_attr(not(any(feature = "net", test)), expect(dead_code, reason = "only an address asks for it"))]
+    Forbidden,
+}
+
 /// Makes the calls of one service to one outside. [`ServiceRunner`](crate::ServiceRunner) and the simulator start one
 /// beside each instance.
 #[derive(Clone)]
@@ -103,8 +114,7 @@ pub struct Courier<T> {
     instance: Instance<CallService>,
     transport: T,
     pace: Pace,
-    /// Whether a call that is not authorised is held and retried, instead of ending with that status.
-    holds_unauthorized: bool,
+    hold: Hold,
     header_names: Arc<HeaderNames>,
     key_lifetime: Option<Duration>,
     /// The planted bug `call-outlives-key`.
@@ -142,7 +152,7 @@ impl<T: Transport> Courier<T> {
             instance,
             transport,
             pace: Pace::default(),
-            holds_unauthorized: false,
+            hold: Hold::Unauthorized,
             header_names: Arc::default(),
             key_lifetime: None,
             ignores_key_lifetime,
@@ -172,9 +182,16 @@ impl<T: Transport> Courier<T> {
         Self { header_names: Arc::new(names), ..self }
     }
 
+    /// Sets [whether](crate::Service::holds_unauthorized) a call that gets 401 is held.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn holding_unauthorized(self, holds: bool) -> Self {
+        Self { hold: if holds { Hold::Unauthorized } else { Hold::Nothing }, ..self }
+    }
+
     #[cfg(any(feature = "net", test))]
-    pub(crate) fn holding_unauthorized(self, holds_unauthorized: bool) -> Self {
-        Self { holds_unauthorized, ..self }
+    pub(crate) fn holding_forbidden(self, holds: bool) -> Self {
+        Self { hold: if holds { Hold::Forbidden } else { self.hold }, ..self }
     }
 
     #[cfg(any(feature = "net", test))]
@@ -270,9 +287,18 @@ impl<T: Transport> Courier<T> {
             self.used_keys.cache_if_long(&open.event.key, uses);
         }
         let status = open.status.map(|(status, _)| status);
-        let is_unauthorized = matches!(status, Some(401 | 403)) || sent == SendStatus::LacksHeaders;
+        // Without a key lifetime, nothing would keep a late repeat from acting twice.
+        let may_wait = self.key_lifetime.is_some()
+            || self.instance.service().doubts.as_ref().is_some_and(|doubts| !doubts.may_have_acted(&open.event));
+        let is_held = match self.hold {
+            Hold::Nothing => false,
+            Hold::Unauthorized => status == Some(401) && may_wait,
+            Hold::Forbidden => matches!(status, Some(401 | 403)) || sent == SendStatus::LacksHeaders,
+        };
+        let is_unprocessed = status.map_or(sent != SendStatus::MaybeSent, |status| matches!(status, 425 | 429));
         let mut retry = match status {
-            _ if is_unauthorized && self.holds_unauthorized => Retry::Held,
+            _ if is_held => Retry::Held,
+            _ if is_unprocessed && may_wait && open.may_renew_deadline(now) => Retry::Unprocessed,
             // `AfterConflict` repeats the call, but keeps this status for the outcome if the deadline comes first.
             _ if retries_body => Retry::AfterConflict,
             Some(status) if open.call.is_final(status) => Retry::Never,

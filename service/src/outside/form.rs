@@ -3,7 +3,7 @@
 use serde_json::{Map, Value};
 
 /// Returns the name and value of each field.
-pub(super) fn flatten(form: &Map<String, Value>) -> Vec<(String, String)> {
+pub(crate) fn flatten(form: &Map<String, Value>) -> Vec<(String, String)> {
     let mut fields = Vec::new();
     for (name, value) in form {
         match value {
@@ -20,7 +20,7 @@ pub(super) fn flatten(form: &Map<String, Value>) -> Vec<(String, String)> {
 }
 
 /// Whether the value is an object or a list.
-pub(crate) fn is_nested(value: &Value) -> bool {
+fn is_nested(value: &Value) -> bool {
     value.is_object() || value.is_array()
 }
 

@@ -42,7 +42,7 @@ pub struct Address {
     reach: ConnectOptions,
     headers: Headers,
     sources: Vec<HeaderSource>,
-    pub(crate) holds_unauthorized: bool,
+    pub(crate) holds_forbidden: bool,
     pub(crate) rate: Option<f64>,
     pub(crate) at_once: Option<u32>,
 }
@@ -54,7 +54,7 @@ impl Address {
             reach: ConnectOptions::new(url.trim()),
             headers: Vec::new(),
             sources: Vec::new(),
-            holds_unauthorized: false,
+            holds_forbidden: false,
             rate: None,
             at_once: None,
         }
@@ -88,8 +88,9 @@ impl Address {
     }
 
     /// Retries calls after 401 and 403 until the credentials work, whatever their deadlines. An expiry still ends them.
+    /// By default, [only a 401](crate::Service::holds_unauthorized) holds a call.
     pub fn hold_unauthorized(self) -> Self {
-        Self { holds_unauthorized: true, ..self }
+        Self { holds_forbidden: true, ..self }
     }
 
     /// The most attempts that this instance begins in a second, evenly spaced. By default there is no limit.

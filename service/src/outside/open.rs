@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use dacapo_core::{
     Event, Now, Timestamp,
     attributes::{TRACEPARENT, TRACESTATE, is_traceparent},
-    call::{CallRequest, FACT},
+    call::{CallRequest, DEFAULT_DEADLINE, DEFAULT_DEADLINE_MS, FACT, WAIT_MS_MAX},
     digest::digest_of,
 };
 
@@ -82,6 +82,8 @@ pub(super) enum Retry {
     AfterConflict,
     /// The credentials do not work. The deadline begins anew.
     Held,
+    /// The provider was unreachable, or has turned the attempt away unprocessed. The deadline begins anew.
+    Unprocessed,
 }
 
 /// What follows an attempt.
@@ -139,6 +141,14 @@ impl Open {
         let (Some(expiry), Some(expiry_ms)) = (self.progress.expiry, self.call.expiry_ms) else { return false };
         self.attempt.is_none()
             && (expiry <= now.monotonic || Duration::from_millis(expiry_ms) <= age_of(&self.event, now))
+    }
+
+    /// Whether it has the default deadline, and its next attempt would come within 30 days of its commit.
+    pub(super) fn may_renew_deadline(&self, now: Now) -> bool {
+        let is_default =
+            self.call.deadline_ms == DEFAULT_DEADLINE_MS || self.event.attributes.get(DEFAULT_DEADLINE).is_some();
+        let retry_after = self.status.map_or(Duration::ZERO, |(_, retry_after)| retry_after);
+        is_default && age_of(&self.event, now).saturating_add(retry_after) < Duration::from_millis(WAIT_MS_MAX)
     }
 
     /// Whether its next attempt is due.
@@ -212,14 +222,15 @@ impl Open {
         self.attempt = None;
         let (status, retry_after) = self.status.take().unzip();
         let retry_after = retry_after.unwrap_or_default();
-        let is_out_of_time = self.progress.deadline.since(now) <= retry_after;
+        let renews_deadline = matches!(retry, Retry::Held | Retry::Unprocessed);
+        let is_out_of_time = !renews_deadline && self.progress.deadline.since(now) <= retry_after;
         let is_last = is_out_of_time || self.hurried_attempts >= HURRIED_ATTEMPTS_MAX;
         let until_expiry = self.progress.expiry.map(|expiry| expiry.since(now));
         let expires_first = until_expiry.is_some_and(|left| left <= self.back_off().max(retry_after));
         let has_final_status = match retry {
             Retry::Never => true,
             Retry::AfterConflict => is_last || expires_first,
-            Retry::AfterFailure | Retry::Held => false,
+            Retry::AfterFailure | Retry::Held | Retry::Unprocessed => false,
         };
         if has_final_status {
             return Next::Finish(self.outcome(status, body));
@@ -230,13 +241,14 @@ impl Open {
             return Next::Finish(self.expired());
         }
         let (outside, key, attempt) = (self.call.to.as_str(), self.event.key.as_str(), self.progress.attempts);
-        if is_last && retry != Retry::Held {
+        if is_last {
             tracing::error!(outside, key, attempt, "a call failed, and its deadline allows no other attempt: {why}");
             let why = format!("no final answer before the deadline; last: {why}");
             return Next::Finish(self.without_status(why));
         }
-        let pause = if retry == Retry::Held {
-            let pause = self.back_off().max(retry_after.min(HELD_PAUSE_MAX));
+        let pause = if renews_deadline {
+            let asked = if retry == Retry::Held { retry_after.min(HELD_PAUSE_MAX) } else { retry_after };
+            let pause = self.back_off().max(asked);
             self.progress.deadline = now + pause + Duration::from_millis(self.call.deadline_ms);
             self.progress.deadline_age = age + self.progress.deadline.since(now);
             pause

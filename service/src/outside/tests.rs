@@ -169,12 +169,30 @@ fn a_refusal_that_ignores_the_key_is_in_doubt_for_a_day_after_a_restore() {
 
 #[test]
 fn a_call_that_was_held_beyond_its_deadline_is_still_retried() {
-    let mut rig = Rig::scripted(call().deadline(3 * SECOND), vec![status::<401>]);
-    rig.courier = rig.courier.holding_unauthorized(true);
+    let mut rig = Rig::scripted(call().deadline(3 * SECOND), vec![status::<403>]);
+    rig.courier = rig.courier.holding_forbidden(true);
     rig.now.wall = WallTime(60_000_000);
     rig.deliver(1);
     rig.now.monotonic = Timestamp::ZERO + 2 * SECOND;
     assert_eq!(pause_of(rig.deliver(2)), 2 * SECOND);
+}
+
+#[test]
+fn only_a_stated_deadline_is_used_up_by_attempts_that_cannot_have_acted() {
+    const DAY_US: u64 = 86_400_000_000;
+    let refused: Ending = |id| Heard::Unsent(id, "connection refused".to_owned());
+    let is_repeated_after = |call: Call, ending: Ending, days: u64| {
+        let mut rig = Rig::scripted(call, vec![ending]);
+        rig.courier = rig.courier.with_key_lifetime(Some(Duration::MAX));
+        rig.now.wall = WallTime(days * DAY_US);
+        matches!(rig.deliver(1), Some(ToBus::Nack(_)))
+    };
+    for ending in [refused, status::<429>] {
+        assert!(is_repeated_after(call(), ending, 29));
+        assert!(!is_repeated_after(call(), ending, 30));
+        assert!(!is_repeated_after(call().deadline(3_600 * SECOND), ending, 1));
+    }
+    assert!(!is_repeated_after(call(), status::<503>, 1));
 }
 
 #[test]

@@ -34,11 +34,13 @@ pub(super) fn build(
         header_names.check().map_err(error)?;
         let pace = Pace::new(address.rate, address.at_once).map_err(error)?;
         let credit = config.credit.max(address.at_once.unwrap_or(0));
-        let holds = address.holds_unauthorized;
+        let holds_forbidden = address.holds_forbidden;
         let transport = OverHttp::new(address, wake.clone()).map_err(error)?;
         // A courier has no states to rebuild or to compare.
         let config = InstanceConfig { credit, rebuild_at_start: false, reconcile_every: None, ..config.clone() };
-        let courier = Courier::new(service, outside, transport, config).with_pace(pace).holding_unauthorized(holds);
+        let courier = Courier::new(service, outside, transport, config).with_pace(pace);
+        let courier =
+            courier.holding_unauthorized(instance.holds_unauthorized(outside)).holding_forbidden(holds_forbidden);
         let courier = courier.with_key_lifetime(instance.key_lifetime(outside)).with_header_names(header_names);
         let machine: Box<dyn Machine> = Box::new(courier);
         Ok((machine, wake))

@@ -51,6 +51,8 @@ pub struct Typed<E, C = ()> {
     /// The external services, each with the lifetime of its idempotency keys.
     outsides: BTreeMap<ServiceName, Option<Duration>>,
     header_names: BTreeMap<ServiceName, HeaderNames>,
+    /// The outsides whose 401 is final.
+    not_held: Vec<ServiceName>,
     error_statuses: Vec<StatusOf>,
     secrets: Vec<String>,
     replacements: Vec<Instead>,
@@ -86,6 +88,7 @@ impl<E: Entities, C: Clone + Send + Sync + 'static> Typed<E, C> {
             views: Vec::new(),
             outsides: BTreeMap::new(),
             header_names: BTreeMap::new(),
+            not_held: Vec::new(),
             error_statuses: Vec::new(),
             secrets: Vec::new(),
             replacements: Vec::new(),
@@ -194,6 +197,16 @@ impl<E: Entities, C: Clone + Send + Sync + 'static> Typed<E, C> {
         self
     }
 
+    /// Lets a 401 of an [outside](Self::outside) end a call, which is [held](Service::holds_unauthorized) by default.
+    ///
+    /// # Panics
+    /// If it has no such outside yet.
+    #[track_caller]
+    pub fn refuse_unauthorized(mut self, outside: &str) -> Self {
+        self.not_held.push(self.known_outside(outside));
+        self
+    }
+
     /// Names [the header](Service::key_header) in which an [outside](Self::outside) takes the idempotency key.
     ///
     /// # Panics
@@ -213,9 +226,15 @@ impl<E: Entities, C: Clone + Send + Sync + 'static> Typed<E, C> {
     }
 
     #[track_caller]
-    fn change_header_names(mut self, outside: &str, change: impl FnOnce(&mut HeaderNames)) -> Self {
+    fn known_outside(&self, outside: &str) -> ServiceName {
         let name = ServiceName::of(outside);
         assert!(self.outsides.contains_key(&name), "{outside} is no outside; name it by `outside` first");
+        name
+    }
+
+    #[track_caller]
+    fn change_header_names(mut self, outside: &str, change: impl FnOnce(&mut HeaderNames)) -> Self {
+        let name = self.known_outside(outside);
         let names = self.header_names.entry(name).or_default();
         change(names);
         if let Err(why) = names.check() {
@@ -433,6 +452,10 @@ impl<E: Entities, C: Clone + Send + Sync + 'static> Service for Typed<E, C> {
 
     fn key_lifetime(&self, outside: &ServiceName) -> Option<Duration> {
         *self.outsides.get(outside)?
+    }
+
+    fn holds_unauthorized(&self, outside: &ServiceName) -> bool {
+        !self.not_held.contains(outside)
     }
 
     fn key_header(&self, outside: &ServiceName) -> Option<String> {

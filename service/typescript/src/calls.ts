@@ -5,7 +5,10 @@ import { stringify } from "./exact.js";
 
 /** Of an answer's body, and of what a call is about. Both fit into one event, however much has to be escaped. */
 export const BODY_BYTES_MAX = 128 << 10;
-const WAIT_MS_MAX = 30 * 24 * 3_600_000;
+export const DEFAULT_DEADLINE_MS = 600_000;
+// By this attribute the bus says that the deadline was the default before it added waits to it.
+export const DEFAULT_DEADLINE = "dacapodefaultdeadline";
+export const WAIT_MS_MAX = 30 * 24 * 3_600_000;
 const TRACEPARENT = /^(?!ff|00.{54})[0-9a-f]{2}-(?!0{32})[0-9a-f]{32}-(?!0{16})[0-9a-f]{16}-[0-9a-f]{2}(-.*)?$/;
 // What W3C Trace Context asks to be passed on. An outside may refuse a call with a much longer header.
 const SENDABLE_TRACE = /^[ -~]{1,512}$/;
@@ -101,7 +104,7 @@ export function traceOf(traceparent: unknown, tracestate: unknown): Record<strin
 }
 
 export function requested(to: string, given: Call): Requested {
-  const { answer, method = "POST", deadlineMs = 600_000, timeoutMs = 10_000, expiryMs, retryOn, about = null } = given;
+  const { answer, method = "POST", deadlineMs = DEFAULT_DEADLINE_MS, timeoutMs = 10_000, expiryMs, retryOn, about = null } = given;
   const [type, body] = contentOf(given);
   const headers = Object.entries({ ...(type && { "content-type": type }), ...given.headers });
   const request = {

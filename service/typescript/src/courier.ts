@@ -14,7 +14,7 @@ import { Answered } from "./answered.js";
 import { BrokenBodies } from "./broken-bodies.js";
 import { BusClock, isFromOldBus } from "./bus-clock.js";
 import { PLACE } from "./call-keys.js";
-import { type Outcome, type Requested, answered, check, withTrace } from "./calls.js";
+import { DEFAULT_DEADLINE, DEFAULT_DEADLINE_MS, type Outcome, type Requested, WAIT_MS_MAX, answered, check, withTrace } from "./calls.js";
 import { Definition } from "./definition.js";
 import { BusPast, Doubt, isFinal } from "./doubt.js";
 import { Refused, Unanswered } from "./errors.js";
@@ -56,7 +56,7 @@ class Progress {
   earlier?: number[];
   hasDelayedResponse = false;
   hasWarned = false;
-  /** From the commit to the end of its last wait for credentials. The deadline is so much later. */
+  /** From the commit to the end of its last wait for credentials, or for a provider that has processed nothing. The deadline is so much later. */
   private heldForMs = 0;
 
   constructor(private committed: number) {}
@@ -223,7 +223,7 @@ export class Courier extends Instance<null> {
   /** Whether the status of this reply is the call's response. */
   private async isLast(event: CallEvent, progress: Progress, reply: Reply): Promise<boolean> {
     const [{ status }, { doubt }] = [reply, progress];
-    if (this.outside.holds(reply) || !isFinal(event.data, status)) return false;
+    if (this.outside.holds(reply, doubt.mayHaveActed) || !isFinal(event.data, status)) return false;
     if (doubt.dependsOnEarlierCalls(status)) {
       doubt.isAskedAgain = await within(READ_MAX_MS, () => new Unanswered(), (late) => this.isAskedAgain(event, late)).catch(() => true);
     }
@@ -245,17 +245,18 @@ export class Courier extends Instance<null> {
   /** Returns the outcome instead, if there can be no other attempt. */
   private async waitToRepeat(event: CallEvent, progress: Progress, reply: Reply, signal: AbortSignal): Promise<Outcome | undefined> {
     const { expiry_ms = Infinity } = event.data.call;
-    const isHeld = this.outside.holds(reply);
+    const isHeld = this.outside.holds(reply, progress.doubt.mayHaveActed);
+    const isRenewed = isHeld || this.renewsDeadline(event, progress, reply);
     if (isHeld) progress.lastFailure += ", held until the credentials work";
     const atLeastMs = isHeld ? Math.min(reply.retryAfterMs, HELD_PAUSE_MAX_MS) : reply.retryAfterMs;
     const [failed, why] = [`a call of ${this.source} for ${event.key} failed`, progress.lastFailure];
-    const [toDeadlineMs, toExpiryMs] = [isHeld ? Infinity : progress.toDeadlineMs(), progress.leftMs(expiry_ms)];
+    const [toDeadlineMs, toExpiryMs] = [isRenewed ? Infinity : progress.toDeadlineMs(), progress.leftMs(expiry_ms)];
     if (toDeadlineMs <= atLeastMs && progress.deadlineMs < expiry_ms) {
       this.settings.warn(`${failed}, and its deadline allows no other attempt: ${why}`);
       return { body: "", error: `no final answer before the deadline; last: ${why}` };
     }
     const waitMs = Math.ceil(Math.max(Math.min(progress.nextPauseMs(), toDeadlineMs), atLeastMs));
-    if (isHeld) progress.hold(waitMs);
+    if (isRenewed) progress.hold(waitMs);
     if (toExpiryMs <= waitMs) {
       this.settings.warn(`${failed}, and expires before its next attempt: ${why}`);
       return progress.expired();
@@ -263,6 +264,14 @@ export class Courier extends Instance<null> {
     this.settings.warn(`${failed}, and is repeated in ${waitMs} ms: ${why}`);
     progress.notBefore = performance.now() + atLeastMs;
     await this.pause(progress, waitMs, why, signal);
+  }
+
+  /** An attempt that cannot have acted uses up no default deadline, for up to 30 days. */
+  private renewsDeadline(event: CallEvent, progress: Progress, { status, sent, retryAfterMs }: Reply): boolean {
+    const isUnprocessed = status === 425 || status === 429 || sent !== "perhaps";
+    const isDefault = event.data.call.deadline_ms === DEFAULT_DEADLINE_MS || event.attributes?.[DEFAULT_DEADLINE] !== undefined;
+    const isInTime = this.busClock.ageMs(event) + retryAfterMs < WAIT_MS_MAX;
+    return isUnprocessed && isDefault && isInTime && this.outside.mayWait(progress.doubt.mayHaveActed);
   }
 
   private async pause(progress: Progress, ms: number, why: string, signal: AbortSignal): Promise<void> {

@@ -18,7 +18,10 @@ export interface OutsideOptions extends PaceOptions {
   headers?: Headers;
   /** Headers that change, such as an access token. It runs before each attempt, so let it cache what is costly. */
   headersFrom?: () => Headers | Promise<Headers>;
-  /** Calls are retried after 401 and 403 until the credentials work, whatever their deadlines. */
+  /**
+   * A call that gets 401 is retried until the credentials work, whatever its deadline. With `true`, so is one that gets 403.
+   * With `false`, both statuses are final.
+   */
   holdUnauthorized?: boolean;
   /**
    * How long it remembers an idempotency key. After that, a call that may have taken effect is not sent again under its key, and
@@ -53,10 +56,10 @@ export class Outside {
   private readonly headerNames: HeaderNames;
   private readonly connections: Connections;
   private readonly headersFrom: OutsideOptions["headersFrom"];
-  private readonly holdsUnauthorized: boolean;
+  private readonly holdsUnauthorized: boolean | undefined;
 
   constructor(name: string, address: string, options: OutsideOptions) {
-    const { headers = {}, headersFrom, holdUnauthorized = false, keyLifetimeMs, keepConnections = false, ca, rate, atOnce } = options;
+    const { headers = {}, headersFrom, holdUnauthorized, keyLifetimeMs, keepConnections = false, ca, rate, atOnce } = options;
     if (typeof headers === "function") throw new TypeError(`the outside ${name}: its headers are a function; give that as \`headersFrom\``);
     [this.headersFrom, this.holdsUnauthorized] = [headersFrom, holdUnauthorized];
     this.pace = { rate, atOnce };
@@ -79,8 +82,14 @@ export class Outside {
     return Object.keys(attributes).length > 0 ? attributes : undefined;
   }
 
+  /** Whether a call may be repeated days later. Without a key lifetime, nothing would keep that from acting twice. */
+  mayWait(mayHaveActed: boolean): boolean {
+    return this.keyLifetimeMs !== undefined || !mayHaveActed;
+  }
+
   /** Whether the call waits until the credentials work. */
-  holds({ status, sent }: Reply): boolean {
+  holds({ status, sent }: Reply, mayHaveActed: boolean): boolean {
+    if (this.holdsUnauthorized === undefined) return status === 401 && this.mayWait(mayHaveActed);
     return this.holdsUnauthorized && (status === 401 || status === 403 || sent === "lacks headers");
   }
 

@@ -203,14 +203,13 @@ function whileStopped<State>({ running, isSpent, definition }: Runner<State>, wh
 }
 
 function register<State, F>(runner: Runner<State>, what: string, functions: Map<string, F>, types: string | string[], added: F): void {
-  const { warn } = runner.settings;
   noteDefinition(added);
   for (const type of listed(types)) {
     const named = `${what} of ${runner.source} for ${type}`;
-    if (is.isGeneratorFunction(added)) warn(`the ${named} is a generator, so its body does not run; take \`*\` out`);
-    if (what !== "handler" && is.isAsyncFunction(added)) warn(`the ${named} is not awaited; take \`async\` out`);
-    if ((functions.get(type) ?? added) !== added) warn(`a second ${named} replaces the first; let one function do both`);
-    else if (runner.running && !runner.isSpent) warn(`the ${named} misses events until it reconnects; add it before \`start\``);
+    if (is.isGeneratorFunction(added)) throw new TypeError(`the ${named} is a generator, so its body would not run; take \`*\` out`);
+    if (what !== "handler" && is.isAsyncFunction(added)) throw new TypeError(`the ${named} would not be awaited; take \`async\` out`);
+    if ((functions.get(type) ?? added) !== added) throw new TypeError(`${runner.source} has a ${what} for ${type} already; let one function do both`);
+    if (!functions.has(type)) whileStopped(runner, `a ${what} for ${type}`);
     functions.set(type, added);
   }
 }

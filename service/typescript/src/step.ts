@@ -1,5 +1,7 @@
 /** What a decision reads and produces. */
 
+import { isDeepStrictEqual } from "node:util";
+
 import { type Call, requested } from "./calls.js";
 import type { Decision, Definition } from "./definition.js";
 import { BusError } from "./errors.js";
@@ -33,7 +35,8 @@ export interface DecisionStep<State, Events = AnyEvents> extends Step<State, Eve
 
 /** The step that a decision or a timer gets. It is an interface of its own, so that a test's own `DecisionStep` needs no timers. */
 export interface SchedulingStep<State, Events = AnyEvents> extends DecisionStep<State, Events> {
-  /** Has the bus append an event once, when it is due. The timer replaces the one that this service has under the same key and name. */
+  /** Has the bus append an event once, when it is due. The timer replaces the one that this service has under the same key and name,
+   * but not one of this very step. */
   schedule<T extends keyof Events & string>(type: T, key: string, data: Events[T], due: Due): void;
   /** Cancels a timer of this service, if it still waits. An event that it has already appended is handled all the same. */
   cancel(key: string, name: string): void;
@@ -61,6 +64,8 @@ export class OpenStep<State> implements HandlerStep<State>, SchedulingStep<State
   result: unknown;
   hasSeenStates = false;
   private readonly openReads = new OpenReads();
+  /** The timers that this step has set, by key and name. */
+  private readonly timers = new Map<string, object>();
   private hasEnded = false;
   private hasSucceeded = false;
   private report?: StepReport;
@@ -88,18 +93,25 @@ export class OpenStep<State> implements HandlerStep<State>, SchedulingStep<State
   }
 
   emit(type: string, key: string, data: unknown): void {
-    if (this.hasEnded) return this.dropLate(type, key);
+    if (this.hasEnded) return this.refuseLate(type, key);
     const comesBackInAnother = type === SET || type.startsWith(CALL_REQUESTED);
     this.events.push({ type, key, ...(comesBackInAnother ? { data: keepingNumbers(data) } : marked(data)) });
     this.report?.emitted(type, key);
   }
 
   schedule(type: string, key: string, data: unknown, due: Due): void {
-    this.emit(SET, key, setting(type, key, data, due));
+    const timer = setting(type, key, data, due);
+    const [name, id] = [timer.name, JSON.stringify([key, timer.name])];
+    if (!isDeepStrictEqual(this.timers.get(id) ?? timer, timer)) {
+      throw new TypeError(`this step has set the timer ${name} of ${key} already; give each a \`name\`, or cancel the first`);
+    }
+    this.timers.set(id, timer);
+    this.emit(SET, key, timer);
   }
 
   cancel(key: string, name: string): void {
     this.emit(CANCELLED, key, cancelling(key, name));
+    this.timers.delete(JSON.stringify([key, name]));
   }
 
   call(outside: string, key: string, call: Call): void {
@@ -139,9 +151,13 @@ export class OpenStep<State> implements HandlerStep<State>, SchedulingStep<State
     return { events, guards: { heads: [...left].map(([key, version]) => ({ key, version })), only } };
   }
 
-  private dropLate(type: string, key: string): void {
-    this.definition.warn(`${type} of ${key} is not published, since its step has ended; await all that emits`);
-    // Of a step that has failed, nothing is committed.
-    if (this.hasSucceeded) this.report?.emittedLate(type, key);
+  private refuseLate(type: string, key: string): void {
+    // Of a step that has failed, nothing is committed, so nothing is lost.
+    if (!this.hasSucceeded) return;
+    this.report?.emittedLate(type, key);
+    const why = `${type} of ${key} is not published, since its step has ended; await all that emits`;
+    // The caller may swallow the error.
+    this.definition.warn(why);
+    throw new BusError(why);
   }
 }

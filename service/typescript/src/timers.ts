@@ -19,6 +19,8 @@ const HELD = "timers have no effect";
 const RESTARTS_MAX = 8;
 // Each report stays in the log, so a timer makes at most one in this time.
 const REPORT_EVERY_MS = 60_000;
+// The first and the longest delay before a tick that has failed is tried again.
+const [RETRY_FIRST_MS, RETRY_MAX_MS] = [1000, 600_000];
 
 /** Runs one timer. */
 export class Ticker<State> {
@@ -37,12 +39,13 @@ export class Ticker<State> {
   async run(): Promise<void> {
     const [{ link, options }, { everyUs }, stopped] = [this.instance, this.timer, this.stopped.signal];
     const late = () => new Error(`it has taken more than ${options.handlingMaxMs} ms`);
+    let [retryAt, retryDelayMs] = [Infinity, 0];
     for (let done = ""; !stopped.aborted && !link.failure; ) {
       const nowUs = Date.now() * 1000;
       const interval = Math.floor(nowUs / everyUs);
       // What has taken effect in this interval may have gone with a former log.
       const due = `${interval} ${this.instance.replacements}`;
-      if (due === done || !link.isUsable) {
+      if ((due === done && performance.now() < retryAt) || !link.isUsable) {
         await sleep(Math.min((everyUs - (nowUs % everyUs)) / 1000, LOOK_EVERY_MS), undefined, { signal: stopped }).catch(() => {});
         continue;
       }
@@ -55,7 +58,8 @@ export class Ticker<State> {
         if (stopped.aborted || !link.isUsable) continue;
         await this.failed(error);
       }
-      done = due;
+      retryDelayMs = this.trouble ? Math.min(Math.max(retryDelayMs * 2, RETRY_FIRST_MS), RETRY_MAX_MS) : 0;
+      [done, retryAt] = [due, performance.now() + (retryDelayMs || Infinity)];
     }
   }
 
@@ -99,7 +103,7 @@ export class Ticker<State> {
       if (!this.wasHeld) settings.warn(error.message);
       this.wasHeld = true;
     } else {
-      settings.warn(`the timer ${this.name} of ${source} fails; it is called again in its next interval`, error);
+      settings.warn(`the timer ${this.name} of ${source} fails; it is tried again`, error);
       // The health check needs no token, and an error's text may hold personal values.
       if (error instanceof Refused) await this.report("refused", "was refused by the bus");
       else await this.report("error", "failed in its handler");

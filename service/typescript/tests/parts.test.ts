@@ -99,8 +99,8 @@ await test("a fixture fires timers at their times, unless they are replaced or c
   const MONTH_MS = 30 * 86_400_000;
   const service = new Service("shop", () => 0, { numbers: "decimal" });
   const fixture = new Fixture(service.on("Due", ({ key }, step) => step.schedule("Due", key, "next", { afterMs: MONTH_MS })));
+  await fixture.decide((step) => step.schedule("Due", "ann", "replaced", { afterMs: 1 }));
   const [asked] = await fixture.decide((step) => {
-    step.schedule("Due", "ann", "replaced", { afterMs: 1 });
     step.schedule("Due", "ann", "first", { afterMs: MONTH_MS });
     step.schedule("Reminded", "ann", "early", { at: new Date(5) });
     step.schedule("Reminded", "ann", "cancelled", { afterMs: 1, name: "other" });
@@ -197,9 +197,29 @@ await test("a step waits for its reads, and for nothing else", async () => {
     late = committed.opened.then(() => take("late"));
   });
   committed.open();
-  await late;
+  await assert.rejects(late ?? Promise.resolve(), /Taken of late is not published/);
   assert.deepEqual([events.map(({ key }) => key), fixture.events.length], [["a", "b"], 2]);
   assert.match(warnings.join(), /^Taken of late is not published/);
+});
+
+await test("a function that would not run is refused", () => {
+  const service = new Service("shop", () => 0).on("Taken", () => {});
+  assert.throws(() => service.on("Taken", () => {}), /has a handler for Taken already/);
+  assert.throws(() => service.on("Added", function* () {}), /is a generator/);
+  assert.throws(() => service.fold("Added", (async () => await Promise.resolve(1)) as never), /would not be awaited/);
+});
+
+await test("a timer replaces none of its own step", async () => {
+  const fixture = new Fixture(new Service("shop", () => 0));
+  const remind = (cancels: boolean) =>
+    fixture.decide((step) => {
+      step.schedule("Due", "a", null, { afterMs: 1 });
+      step.schedule("Due", "a", null, { afterMs: 2, name: "other" });
+      if (cancels) step.cancel("a", "Due");
+      step.schedule("Due", "a", null, { afterMs: 3 });
+    });
+  await remind(true);
+  await assert.rejects(remind(false), /has set the timer Due of a already/);
 });
 
 await test("dates, decimals and lists of plain values do not nest", () => {

@@ -54,10 +54,12 @@ fn connect(
         // A sample is costly, and only the couriers of a run need it.
         let sample = to.and(caller).map(ServiceSpec::sample);
         let key_lifetime = sample.as_ref().and_then(|sample| sample.key_lifetime(&outside));
+        let holds_unauthorized = sample.as_ref().is_none_or(|sample| sample.holds_unauthorized(&outside));
         let header_names = sample.map(|sample| sample.header_names(&outside)).unwrap_or_default();
         let make = move |config: InstanceConfig| -> Box<dyn Machine> {
             let courier = Courier::new(&service, &outside, transport.clone(), config)
                 .with_key_lifetime(key_lifetime)
+                .holding_unauthorized(holds_unauthorized)
                 .with_header_names(header_names.clone());
             Box::new(courier)
         };

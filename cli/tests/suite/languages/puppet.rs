@@ -21,7 +21,7 @@ struct Settings {
     timeout: Option<f64>,
     outside: Option<String>,
     credentials: Option<String>,
-    hold: bool,
+    hold: Option<bool>,
     key_lifetime: Option<f64>,
     key_header: Option<String>,
     response_headers: Vec<String>,
@@ -89,7 +89,7 @@ fn runner(settings: &Settings, bus: &str) -> ServiceRunner {
         if let Some(ca) = &settings.outside_ca {
             address = address.tls_ca(ca);
         }
-        if settings.hold {
+        if settings.hold == Some(true) {
             address = address.hold_unauthorized();
         }
         if let Some(rate) = settings.rate {

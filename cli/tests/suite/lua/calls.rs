@@ -85,7 +85,7 @@ fn a_call_outlives_errors_and_its_process_and_is_answered_once() {
     let large = "x".repeat(200_000);
     for (guest, status, headers, body, reported, error) in [
         ("bob", 404, "", "", json!(404), ""),
-        ("cleo", 429, "retry-after: 9999\r\n", "", json!(null), "last: status 429"),
+        ("cleo", 503, "retry-after: 9999\r\n", "", json!(null), "last: status 503"),
         ("dan", 200, "", &large, json!(200), "the body has 200000 bytes"),
         ("fay", 201, "content-length: 9\r\n", "twice", json!(201), "the head of the answer cannot be read"),
         ("gus", 201, "transfer-encoding: chunked\r\n", "9\r\ncut", json!(201), "the body broke off"),

@@ -65,7 +65,7 @@ pub(crate) fn serve_if_asked() {
         return;
     }
     let [bus, stripe, key] = ["DACAPO_BUS", "STRIPE", "STRIPE_KEY"].map(|name| env::var(name).expect("is set"));
-    let stripe = Address::new(&stripe).header("Authorization", format!("Bearer {key}")).hold_unauthorized();
+    let stripe = Address::new(&stripe).header("Authorization", format!("Bearer {key}"));
     let runner = ServiceRunner::new(billing(), &bus).outside("stripe", stripe);
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("starts");
     runtime.block_on(runner.run()).expect("runs");

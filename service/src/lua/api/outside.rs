@@ -1,7 +1,7 @@
 //! Implements `bus:outside`, `bus:call` and `bus:effect`: calls to external services.
 
 use std::{
-    collections::{BTreeMap, BTreeSet},
+    collections::BTreeMap,
     sync::{Arc, Mutex, PoisonError},
     time::Duration,
 };
@@ -9,12 +9,17 @@ use std::{
 use dacapo_core::{EventType, Key, ServiceName};
 use mlua::{Lua, Table, Value as LuaValue};
 use serde::Deserialize;
-use serde_json::{Value, json};
+use serde_json::{Map, Value, json};
 
 use super::{Host, fail, line, method, send_request};
 use crate::{
-    lua::{caller::Caller, registered::Handler, run::CallKind, value},
-    outside::{Call, Effect, HeaderNames, courier_name, form::is_nested},
+    lua::{
+        caller::Caller,
+        registered::{Handler, OutsideOptions},
+        run::CallKind,
+        value,
+    },
+    outside::{Call, Effect, HeaderNames, courier_name, form::flatten},
 };
 
 /// A call, as a script writes it.
@@ -27,11 +32,11 @@ struct CallTable {
     #[serde(default)]
     segments: Vec<Value>,
     #[serde(default)]
-    query: BTreeMap<String, Value>,
+    query: Map<String, Value>,
     #[serde(default)]
     headers: BTreeMap<String, Value>,
     json: Option<Value>,
-    form: Option<BTreeMap<String, Value>>,
+    form: Option<Map<String, Value>>,
     body: Option<String>,
     idempotency_key: Option<Value>,
     deadline: Option<f64>,
@@ -67,10 +72,9 @@ pub(super) fn install(lua: &Lua, bus: &Table, host: &Host) -> mlua::Result<()> {
             }
             (LuaValue::Table(options), Some(service)) => {
                 courier_name(service, &name).or_else(|no| fail(lua, no))?;
-                let (lifetime, header_names) = read_options(value::of_lua(lua, &LuaValue::Table(options))?)
+                let options = read_options(value::of_lua(lua, &LuaValue::Table(options))?)
                     .or_else(|why| fail(lua, format!("the outside {name}: {why}")))?;
-                registered.key_lifetimes.extend(lifetime.map(|lifetime| (name.clone(), lifetime)));
-                registered.header_names.insert(name.clone(), header_names);
+                registered.outside_options.insert(name.clone(), options);
                 None
             }
             _ => {
@@ -89,7 +93,7 @@ pub(super) fn install(lua: &Lua, bus: &Table, host: &Host) -> mlua::Result<()> {
         };
         Ok(Effect::of(outcome.get("status")?, outcome.get("in_doubt")?).as_str())
     })?;
-    let (at, warned_lines) = (host.clone(), Mutex::new(BTreeSet::new()));
+    let at = host.clone();
     method(lua, bus, "bus:call(outside, key, request)", move |lua, arguments| {
         if !at.shared.lock().kind.may_send() {
             return fail(lua, "bus:call works in listeners, routes and timers only");
@@ -98,27 +102,18 @@ pub(super) fn install(lua: &Lua, bus: &Table, host: &Host) -> mlua::Result<()> {
         let Some((service, outsides)) = declared.lock().unwrap_or_else(PoisonError::into_inner).clone() else {
             return fail(lua, format!("this script has no outsides; write bus:outside({outside:?}) at its top"));
         };
-        if let Some((part, name)) = nested_field(&given)
-            && warned_lines.lock().unwrap_or_else(PoisonError::into_inner).insert(line(lua))
-        {
-            tracing::warn!(
-                target: "lua",
-                "{}: the field {name} of a call's {part} is a table, and is sent as JSON text; if the external service takes \
-                 nested fields, write their names with brackets, as in [\"{name}[key]\"] = value",
-                line(lua)
-            );
-        }
         let requested = parse(&outside, given).and_then(|(call, answer)| call.into_event(&service, &outsides, answer));
         send_request(lua, &at, arguments.usage, key, requested)
     })
 }
 
-/// Reads the options of `bus:outside`: the key lifetime, and the names of headers.
-fn read_options(mut options: Value) -> Result<(Option<Duration>, HeaderNames), String> {
+/// Reads the options of `bus:outside`.
+fn read_options(mut options: Value) -> Result<OutsideOptions, String> {
     #[derive(Deserialize)]
     #[serde(deny_unknown_fields, expecting = "a table such as { key_lifetime = 86400 }")]
     struct Options {
         key_lifetime: Option<Value>,
+        hold_unauthorized: Option<bool>,
         key_header: Option<String>,
         #[serde(default)]
         response_headers: Vec<String>,
@@ -130,19 +125,12 @@ fn read_options(mut options: Value) -> Result<(Option<Duration>, HeaderNames), S
     let options: Options = serde_json::from_value(options).map_err(|error| error.to_string())?;
     let header_names = HeaderNames::new(options.key_header, options.response_headers);
     header_names.check()?;
-    let Some(seconds) = options.key_lifetime else { return Ok((None, header_names)) };
-    match seconds.as_f64().map(Duration::try_from_secs_f64) {
-        Some(Ok(lifetime)) => Ok((Some(lifetime), header_names)),
+    let lifetime_of = |seconds: Value| match seconds.as_f64().map(Duration::try_from_secs_f64) {
+        Some(Ok(lifetime)) => Ok(lifetime),
         _ => Err(format!("its key_lifetime is {seconds}; give the seconds, such as 86400 for a day")),
-    }
-}
-
-/// Finds a table in the form or the query of a call. Returns that part, and the name of its field.
-fn nested_field(given: &Value) -> Option<(&'static str, &str)> {
-    ["form", "query"].into_iter().find_map(|part| {
-        let (name, _) = given[part].as_object()?.iter().find(|(_, value)| is_nested(value))?;
-        Some((part, name.as_str()))
-    })
+    };
+    let key_lifetime = options.key_lifetime.map(lifetime_of).transpose()?;
+    Ok(OutsideOptions { key_lifetime, holds_unauthorized: options.hold_unauthorized.unwrap_or(true), header_names })
 }
 
 fn parse(outside: &str, mut given: Value) -> Result<(Call, EventType), String> {
@@ -157,15 +145,12 @@ fn parse(outside: &str, mut given: Value) -> Result<(Call, EventType), String> {
     call = match (table.json, table.form, table.body) {
         (None, None, None) => call,
         (Some(json), None, None) => call.json(&json),
-        (None, Some(form), None) => {
-            let fields: Vec<_> = form.iter().map(|(name, value)| (name.as_str(), text(value))).collect();
-            call.form(fields.iter().map(|(name, value)| (*name, value.as_str())))
-        }
+        (None, Some(form), None) => call.nested_form(&form),
         (None, None, Some(body)) => call.body("text/plain; charset=utf-8", body),
         _ => return Err("a request has one body; give one of json, form and body".to_owned()),
     };
     call = table.segments.iter().fold(call, |call, segment| call.segment(&text(segment)));
-    call = table.query.iter().fold(call, |call, (name, value)| call.query(name, &text(value)));
+    call = flatten(&table.query).iter().fold(call, |call, (name, value)| call.query(name, value));
     call = table.headers.iter().fold(call, |call, (name, value)| call.header(name, text(value)));
     call = table.retry_on.into_iter().fold(call, Call::retry_on);
     if let Some(key) = &table.idempotency_key {

@@ -28,7 +28,11 @@ pub(super) fn install(lua: &Lua, bus: &Table, host: &Host) -> mlua::Result<()> {
         }
         let (event_type, key) = (arguments.name(EventType::new)?, arguments.name(Key::new)?);
         let data = Data::of(&arguments.json()?);
-        let request = parse_due(arguments.json()?).and_then(|due| set_event(event_type, &key, data, due));
+        let request = parse_due(arguments.json()?).and_then(|due| {
+            let run = at.shared.lock();
+            let earlier = run.sends.iter().filter(|it| it.key == key).map(|it| (&it.event_type, &it.data));
+            set_event(event_type, &key, data, due, earlier)
+        });
         send_request(lua, &at, arguments.usage, key, request)
     })?;
     let at = host.clone();

@@ -157,6 +157,10 @@ impl Service for Accounts {
         self.0.key_lifetime.map(Duration::from_secs_f64)
     }
 
+    fn holds_unauthorized(&self, _: &ServiceName) -> bool {
+        self.0.hold != Some(false)
+    }
+
     fn key_header(&self, _: &ServiceName) -> Option<String> {
         self.0.key_header.clone()
     }

@@ -2,11 +2,12 @@
 //!
 //! A courier repeats a failing call for ten minutes by default, and a run cannot wait that long. So after the faults, a call that
 //! keeps failing gets a `Retry-After` beyond its deadline. Its courier then ends it as it would have at the deadline.
+//! Some statuses use up no deadline, so a 503 takes their place.
 
 use std::{collections::BTreeMap, io, time::Duration};
 
 use dacapo_core::{
-    call::{Called, Served},
+    call::{Called, Served, WAIT_MS_MAX},
     details::is_safe,
     trace::What,
 };
@@ -22,6 +23,8 @@ use crate::{observe::protocols::http::Message, run_request::Ending, supervisor::
 
 /// A call that the mock itself fails is retried for this long after the faults.
 const REPEATED_FOR_US: u64 = 10_000_000;
+
+const UNAVAILABLE: u16 = 503;
 
 /// A handler that has requested a call with a stored error this many times is taken never to stop.
 const HOPELESS_CALLS_MAX: usize = 50;
@@ -60,7 +63,18 @@ impl Run<'_> {
         if is_deferred || fate == Fate::Copy {
             return Ok(());
         }
-        let retry_after = attempt.call.as_ref().and_then(|call| self.retry_after(call, fate, &returned));
+        let mut retry_after = attempt.call.as_ref().and_then(|call| self.retry_after(call, fate, &returned));
+        if let (Some(call), Returned::OfMock(_), Some(response)) = (&attempt.call, &returned, &mut from_mock)
+            && may_use_no_deadline(response.status)
+        {
+            if retry_after.is_some() && call.attempts > 1 {
+                (response.status, retry_after) = (UNAVAILABLE, Some(Duration::from_millis(WAIT_MS_MAX)));
+            } else {
+                let asked = response.header("retry-after").and_then(|seconds| seconds.parse().ok());
+                let longest = Duration::from_micros(REPEATED_FOR_US);
+                retry_after = asked.map(|seconds| Duration::from_secs(seconds).min(longest));
+            }
+        }
         let (delay_us, mut response) = match returned {
             Returned::OfMock(reply) => (attempt.delay_us, from_mock.or_else(|| Some(message_of(reply)))),
             Returned::OfFault(reply) => (attempt.delay_us, Some(message_of(reply))),
@@ -124,6 +138,11 @@ impl Run<'_> {
             _ => None,
         }
     }
+}
+
+/// Whether a courier may repeat a call that gets this status for days.
+fn may_use_no_deadline(status: u16) -> bool {
+    matches!(status, 401 | 403 | 425 | 429)
 }
 
 fn message_of(Reply { status, body, .. }: Reply) -> Message {
