@@ -116,4 +116,9 @@ pub trait Property: Send {
     /// does not judge a run that has one.
     #[doc(hidden)]
     fn yield_to_forgettings(&mut self) {}
+
+    /// Tells it that the run has a restore which the user has not asked for. A check that compares the log with the calls
+    /// of mocks then does not judge it, since no service can know of the calls that the log has lost.
+    #[doc(hidden)]
+    fn yield_to_restore(&mut self) {}
 }

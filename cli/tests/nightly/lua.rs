@@ -66,7 +66,7 @@ fn a_violation_that_needs_a_stored_error_is_told_with_that_fault() {
     fs::write(scratch.join("welcome.lua"), script).expect("can be written");
     fs::write(scratch.join("workload.lua"), include_str!("../suite/lua/calls/workload.lua")).expect("can be written");
     let dacapo = |line: &str| run(scratch.path(), &line.split_whitespace().collect::<Vec<_>>());
-    let campaign = "sim --services . --workload workload.lua --seed 17 --seeds 2 --engine event --no-shrink";
+    let campaign = "sim --services . --workload workload.lua --seed 17 --seeds 2 --engine event";
 
     let failed = dacapo(campaign);
     let text = stdout(&failed).split_whitespace().collect::<Vec<_>>().join(" ");

@@ -60,11 +60,15 @@ bus:sometimes("a replaced log", function(it) return it.type == "said" and it.tex
 }
 
 #[test]
-fn the_second_seed_of_a_default_campaign_has_a_restore() {
-    const WORKLOAD: &str = r#"bus:outside("psp", function() return 201, {} end)"#;
+fn the_second_seed_has_a_restore_which_no_check_of_mocks_judges_unasked() {
+    const WORKLOAD: &str = r#"bus:outside("psp", function() return 201, {} end)
+bus:at_the_end("has_no_calls", function(_, _, mocks) assert(#mocks.psp == 0) end)"#;
+    let named = ["--program", "shop=PYTHON shop.py", "--faults", "restore"];
+    let Some(found) = simulated(&Trial::of("bus-named-restore"), CHARGES, WORKLOAD, &named) else { return };
+    assert_prints(&found, 1, &["VIOLATED has_no_calls"]);
     let flags = ["--program", "shop=PYTHON shop.py", "--seed", "2"];
     let Some(passed) = simulated(&Trial::of("bus-default-restore"), CHARGES, WORKLOAD, &flags) else { return };
-    assert_prints(&passed, 0, &["restore 1"]);
+    assert_prints(&passed, 0, &["restore 1", "nothing to check for", "has_no_calls"]);
 }
 
 #[test]

@@ -415,6 +415,12 @@ impl LuaWorkload {
         self.has_parameter(name, 2)
     }
 
+    /// Whether the function of `bus:at_the_end` with this name has a parameter for the calls of mocks.
+    #[doc(hidden)]
+    pub fn takes_mocks(&self, name: &str) -> bool {
+        self.has_parameter(name, 3)
+    }
+
     /// Whether the function of `bus:at_the_end` with this name has at least `count` parameters.
     pub(super) fn has_parameter(&self, name: &str, count: u8) -> bool {
         let signature = self.vm.registered.endings.get(name).map(|handler| handler.function.info());

@@ -202,7 +202,7 @@ impl Tested {
 
     /// Describes the violations that a journal of 0.8.0 has only as warnings.
     pub(crate) fn passed_violations(&self) -> impl Iterator<Item = String> {
-        let of_trials = self.routes.doubts().map(|(_, property)| property);
+        let of_trials = self.routes.failed_only_if_strict();
         let of_trials = of_trials.filter(|property| enforcement_of(property) == Enforcement::Always);
         let properties: BTreeSet<&str> =
             self.passed_violations.reports().map(|(name, _)| name).chain(of_trials).collect();

@@ -126,6 +126,7 @@ impl Verdict {
                 doubts = invariants.gaps();
             }
             doubts.extend(tally.tested.doubts());
+            unreached.extend(tally.tested.routes.doubts());
             unreached.extend(invariants.copies());
             unreached.extend(tally.tested.never_overlapped().filter(|_| tally.seeds >= overlap_from));
             unreached.extend(tally.tested.unprepared());

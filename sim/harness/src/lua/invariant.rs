@@ -100,6 +100,7 @@ impl Invariant {
             checks: 0,
             had_subject: false,
             yields_to_forgettings: false,
+            is_excused: false,
         })
     }
 
@@ -166,6 +167,8 @@ struct RunInvariant {
     /// Whether the function has seen anything that it is about. Otherwise it has judged nothing, however often it was called.
     had_subject: bool,
     yields_to_forgettings: bool,
+    /// Whether it does not judge this run.
+    is_excused: bool,
 }
 
 impl RunInvariant {
@@ -280,6 +283,7 @@ impl Property for RunInvariant {
     fn finish(&mut self) -> Verdict {
         let (asked, end) = (self.invariant.timing, json!({ "type": "end" }));
         let judged = match self.gathering.clone() {
+            Some(_) if self.is_excused => return Ok(()),
             Some(gathering) if self.yields_to_forgettings && gathering.gathered().eye.has_seen_forgetting() => {
                 return Ok(());
             }
@@ -298,6 +302,10 @@ impl Property for RunInvariant {
 
     fn yield_to_forgettings(&mut self) {
         self.yields_to_forgettings = true;
+    }
+
+    fn yield_to_restore(&mut self) {
+        self.is_excused = self.gathering.is_some() && self.function.workload().takes_mocks(self.invariant.name);
     }
 
     fn reading(&self) -> Option<Reading> {

@@ -1,4 +1,4 @@
-//! Which plans get the fault `person-forgotten`.
+//! Which plans get the fault `person-forgotten`, and which checks cannot judge a run that has lost data.
 
 use dacapo_properties::{Property, Scenario};
 
@@ -16,13 +16,22 @@ impl Plan {
     #[doc(hidden)]
     pub fn properties_of(&self, scenario: &dyn Scenario) -> Vec<Box<dyn Property>> {
         let mut properties = scenario.properties();
-        let is_planned = self.faults.iter().any(|fault| fault.family == Family::PersonForgotten && is_planned(fault));
-        if !is_planned && !Family::PersonForgotten.is_named_in(&self.profile) {
+        if !self.is_asked_for(Family::PersonForgotten) {
             for property in &mut properties {
                 property.yield_to_forgettings();
             }
         }
+        if self.is_of_programs() && self.restores() > 0 && !self.is_asked_for(Family::Restore) {
+            for property in &mut properties {
+                property.yield_to_restore();
+            }
+        }
         properties
+    }
+
+    /// Whether the user has named or planned this kind of fault.
+    fn is_asked_for(&self, kind: Family) -> bool {
+        kind.is_named_in(&self.profile) || self.faults.iter().any(|fault| fault.family == kind && is_planned(fault))
     }
 }
 

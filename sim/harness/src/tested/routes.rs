@@ -510,9 +510,17 @@ impl Routes {
         }
     }
 
-    /// Each route with each of its properties that is in doubt.
-    pub(super) fn doubts(&self) -> impl Iterator<Item = (&str, &str)> {
-        self.routes.iter().flat_map(|(name, route)| route.findings.iter().map(|it| (name.as_str(), it.as_str())))
+    /// A sentence for each property of a route that is in doubt.
+    pub(crate) fn doubts(&self) -> impl Iterator<Item = String> {
+        self.routes.iter().flat_map(|(name, route)| {
+            route.findings.iter().map(move |property| format!("{} is in doubt: {property}", readable(name)))
+        })
+    }
+
+    /// The properties that a journal of 0.8.0 has as warnings, since only a strict campaign failed for them.
+    pub(super) fn failed_only_if_strict(&self) -> impl Iterator<Item = &str> {
+        const HEADING: &str = " does not hold, which fails a campaign with --strict: ";
+        self.warnings.keys().filter_map(|heading| Some(heading.split_once(HEADING)?.0))
     }
 
     /// The numbers of trials: [races, whether or not they met; trials with a fault].
@@ -558,7 +566,6 @@ impl Routes {
             gaps.push(format!("this was not tested: {}", some_names(names)));
         }
         gaps.extend(self.unraced().sentences());
-        gaps.extend(self.doubts().map(|(route, property)| format!("{} is in doubt: {property}", readable(route))));
         gaps
     }
 }
@@ -595,6 +602,16 @@ mod tests {
         let warnings = serde_json::from_value::<Routes>(journal).unwrap().findings();
         let typed: Vec<_> = warnings.iter().map(|it| it.property.as_str()).collect();
         assert_eq!(typed, ["again_as_once", "call_in_doubt"]);
+    }
+
+    #[test]
+    fn a_doubt_is_no_violation_that_an_older_release_has_passed() {
+        let instances = serde_json::json!({ "POST /a": { "seed": 3, "text": "was sent" } });
+        let strict = "again_as_once does not hold, which fails a campaign with --strict: once";
+        let journal =
+            serde_json::json!({ "warnings": { strict: instances, "one_is_refused is in doubt: one": instances } });
+        let routes = serde_json::from_value::<Routes>(journal).unwrap();
+        assert_eq!(routes.failed_only_if_strict().collect::<Vec<_>>(), ["again_as_once"]);
     }
 
     #[test]
