@@ -33,12 +33,18 @@ pub(crate) fn add(store: &Path) {
     }
 }
 
-/// The file of a store's note, and the store's name without a password. Links are not resolved: their targets may be gone.
+/// The file of a store's note, and the store's name without a password.
 fn note_of(store: &Path) -> io::Result<(PathBuf, String)> {
-    let name =
-        if location::is_address(store) { location::shown(store) } else { location::shown(&path::absolute(store)?) };
+    let name = if location::is_address(store) { location::shown(store) } else { location::shown(&full_path(store)?) };
     let given = env::var_os("XDG_STATE_HOME").map(PathBuf::from).filter(|path| path.is_absolute());
     let state = given.or_else(|| Some(env::home_dir()?.join(".local/state"))).ok_or(io::ErrorKind::NotFound)?;
     let digest = u128::from_be_bytes(Sha256::digest(&name)[..16].try_into().expect("has 32 bytes"));
     Ok((state.join(format!("dacapo/served/{digest:032x}")), name))
+}
+
+/// Resolves the folder of a file, unless that is gone too.
+fn full_path(file: &Path) -> io::Result<PathBuf> {
+    let file = path::absolute(file)?;
+    let resolve = || Some(file.parent()?.canonicalize().ok()?.join(file.file_name()?));
+    Ok(resolve().unwrap_or(file))
 }

@@ -33,7 +33,7 @@ impl Creation {
         let how = if self == Self::Forbidden {
             "Before the very first start, create it with `dacapo token new ops --administer --db STORE`"
         } else {
-            "To begin a new, empty log, add --create once"
+            "To begin a new, empty log, give --create once to `serve` or `token new`"
         };
         Some(anyhow::Error::new(StoreGone(format!(
             "there is no store {}, {why}; check its name and its disk, or restore a backup (docs/guides/backups.md). {how}",

@@ -92,12 +92,9 @@ bus:add_route("/decide", POST, function(_, _, _, order)
 end)
 
 if settings.outside then
-  bus:outside("mail", {
-    key_lifetime = settings.key_lifetime,
-    hold_unauthorized = settings.hold,
-    key_header = settings.key_header,
-    response_headers = settings.response_headers,
-  })
+  local options = { key_lifetime = settings.key_lifetime, key_header = settings.key_header, response_headers = settings.response_headers }
+  if settings.hold == false then options.hold_unauthorized = false end
+  bus:outside("mail", options)
 end
 
 for _, version in ipairs(settings.versions or {}) do

@@ -82,7 +82,7 @@ def a_wait_at_the_bus_uses_up_no_deadline(world):
 @rule()
 def an_attempt_that_cannot_have_acted_uses_up_no_default_deadline(world):
     """After 425, 429, or an attempt that was not sent, let the default deadline begin anew, for up to 30 days. It is the default if it is
-    600,000 ms, or the call has `dacapodefaultdeadline`. Without a key lifetime, do so only if no attempt may have acted."""
+    600,000 ms, or the call has `dacapodefaultdeadline`. Without a key lifetime, do so only if its idempotency key is certainly unused."""
     service, _ = begin(world, in_turn)
 
     def status(path, **more):

@@ -333,7 +333,11 @@ impl LogEnd {
             let time = other.query_row(sql, [position as i64], |row| row.get::<_, i64>(0)).optional();
             time.map(|time| time.map(|time| WallTime(time as u64))).map_err(error::map)
         };
-        let events = former.end - common;
+        // What an earlier restore has repeated is repeated again. It must not hide the store that has the lost events.
+        let sql = r#"SELECT NOT EXISTS (
+            SELECT 1 FROM events WHERE position > ?1 AND NOT (id LIKE '$bus/%' AND instr(data, '"by":"$restore"')))"#;
+        let has_only_repeats = other.query_row(sql, [common as i64], |row| row.get(0)).map_err(error::map)?;
+        let events = if has_only_repeats { 0 } else { former.end - common };
         let (from, until) = if events > 0 { (time(common + 1)?, time(former.end)?) } else { (None, None) };
         Ok(After { common: Position(common), events, from, until })
     }

@@ -26,7 +26,13 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use tokio::runtime::Runtime;
 
-use crate::{administer::cli_error, client::ClientArguments, exit::Usage, store};
+use crate::{
+    administer::cli_error,
+    client::ClientArguments,
+    exit::Usage,
+    store,
+    wrong_store::{self, Creation},
+};
 
 #[derive(Debug, Args)]
 pub(super) struct TargetArguments {
@@ -170,6 +176,9 @@ fn commit_to_file(path: &Path, change: Change) -> anyhow::Result<Outcome> {
     if !matches!(change, Change::Declared(_)) {
         // Fail if the store is missing, since only a valid declaration may create one.
         SqliteReader::open_read_only(path).map_err(store::cli_error)?;
+    }
+    if let Some(refusal) = Creation::IfNeverServed.refusal(path).filter(|_| wrong_store::is_missing(path)) {
+        return Err(refusal);
     }
     let mut store =
         SqliteStore::open_with(path, Options { alone: true, ..Options::default() }).map_err(store::cli_error)?;

@@ -1,11 +1,11 @@
 //! Notices an input that shares lines with another one that was published before.
 //!
-//! A line without an id gets one from its content and its number. When the same input comes again, its known lines are all
-//! at its beginning. A known line behind a new one is from another input, or from before an edit, and only the user knows which.
+//! A line without an id gets one from its content and its number. When the same input comes again, its lines are in the log
+//! in their order. A line that is older than one before it is from another input, or from before an edit, and only the user knows which.
 
 use std::{fs::File, path::Path};
 
-use dacapo_core::{EventId, Source, store::Query};
+use dacapo_core::{EventId, Position, Source, store::Query};
 use dacapo_service::Client;
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 
@@ -19,21 +19,20 @@ use crate::exit::Usage;
 const SAMPLE_MAX: usize = 512;
 const LOOK_UPS_AT_ONCE: usize = 8;
 
-const CAUSE: &str = "has no id, and was published before at the same place, although an earlier line is new";
+const CAUSE: &str = "has no id, and was published before at the same place, although an earlier line is newer";
 
 /// Refuses a regular file in which a sample shows such a line. Errors of the file or the bus are left to the import.
 pub(super) async fn check_file(bus: &Client, path: &Path, source: &Source) -> anyhow::Result<()> {
     let Some(file) = path.is_file().then(|| File::open(path).ok()).flatten() else { return Ok(()) };
+    // A new line would come at the end of the log.
     let look_up = async |(number, id): (u64, EventId)| {
         let page = bus.query(&Query { id: Some(id), limit: 1, ..Query::default() }).await;
-        page.map(|page| (number, !page.events.is_empty()))
+        page.map(|page| (number, page.events.first().map_or(Position(u64::MAX), |event| event.position)))
     };
     let found = stream::iter(sample(file, source)).map(look_up).buffered(LOOK_UPS_AT_ONCE).try_collect::<Vec<_>>();
     // A token may allow publishing, and no reads.
     let found = found.await.unwrap_or_default();
-    let Some((number, _)) = found.iter().skip_while(|(_, is_known)| *is_known).find(|(_, is_known)| *is_known) else {
-        return Ok(());
-    };
+    let Some([_, (number, _)]) = found.windows(2).find(|pair| pair[1].1 < pair[0].1) else { return Ok(()) };
     Err(Usage::error(format!(
         "nothing is published: line {number} {CAUSE}. If all lines are new events, give this file a --source of its own, \
          or each line an `id`. If you have corrected a file, publish only its changed lines"

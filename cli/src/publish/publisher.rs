@@ -37,8 +37,6 @@ pub(crate) struct Publisher<'a> {
     bus: Client,
     personal: PersonalChanges,
     warnings: Warnings<'a>,
-    /// The position of the first line without an id that was new.
-    first_new: Option<Position>,
     pub(crate) receipts: Receipts,
 }
 
@@ -46,14 +44,7 @@ impl<'a> Publisher<'a> {
     pub(crate) fn new(terminal: &'a Terminal, bus: Client) -> io::Result<Self> {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         let warnings = Warnings::new(terminal);
-        Ok(Self {
-            runtime,
-            bus,
-            personal: PersonalChanges::default(),
-            warnings,
-            first_new: None,
-            receipts: Receipts::default(),
-        })
+        Ok(Self { runtime, bus, personal: PersonalChanges::default(), warnings, receipts: Receipts::default() })
     }
 
     /// Refuses a file that [overlaps](overlap) with another one.
@@ -114,14 +105,6 @@ impl<'a> Publisher<'a> {
         Ok(())
     }
 
-    /// A duplicate that lies behind the first new line is this command's own, whose receipt was lost.
-    fn check_is_in_order(&mut self, number: u64, position: Position, is_duplicate: bool) -> anyhow::Result<()> {
-        if !is_duplicate {
-            self.first_new.get_or_insert(position);
-        }
-        if self.first_new.is_some_and(|first| position < first) { Err(overlap::stopped_at(number)) } else { Ok(()) }
-    }
-
     /// The bus accepts all of a batch or none of it. A refused batch is split in half, which finds the faulty line, or the
     /// line at which an earlier run stopped.
     fn publish(&mut self, batch: &[(&Line, &NewEvent)]) -> anyhow::Result<()> {
@@ -131,8 +114,9 @@ impl<'a> Publisher<'a> {
         match self.runtime.block_on(self.bus.publish_all(events)) {
             Ok(receipts) => {
                 for ((line, event), receipt) in batch.iter().zip(receipts) {
-                    if let Some(number) = line.number.filter(|_| line.has_derived_id) {
-                        self.check_is_in_order(number, receipt.position, receipt.is_duplicate)?;
+                    let is_out_of_order = line.has_derived_id && Some(receipt.position) < self.receipts.last;
+                    if let Some(number) = line.number.filter(|_| is_out_of_order) {
+                        return Err(overlap::stopped_at(number));
                     }
                     self.receipts.add(receipt.position, receipt.is_duplicate);
                     self.report_warnings(line);

@@ -31,6 +31,7 @@ use crate::{
     exit::{Exit, Usage},
     production,
     terminal::{Terminal, faint, strong},
+    wrong_store::Creation,
 };
 use offline::Offline;
 pub(crate) use offline::has_admin_token;
@@ -98,6 +99,9 @@ struct NewArguments {
     /// Write the secret to this new file, which only you can read, instead of printing it
     #[arg(short, long, value_name = "FILE")]
     output: Option<PathBuf>,
+    /// With --db: begin a new, empty log where a store was served before, and is missing now
+    #[arg(long)]
+    create: bool,
     #[command(flatten)]
     place: PlaceArguments,
 }
@@ -188,7 +192,8 @@ pub(crate) fn run(terminal: &Terminal, arguments: &TokenArguments) -> anyhow::Re
 }
 
 fn create(terminal: &Terminal, arguments: &NewArguments) -> anyhow::Result<Exit> {
-    let NewArguments { name, publish, service, read, read_types, administer, expires, output, place } = arguments;
+    let NewArguments { name, publish, service, read, read_types, administer, expires, output, create, place } =
+        arguments;
     let rights = Rights { publish: publish.clone(), services: service.clone(), read: *read, administer: *administer };
     let rights = Grant::new(rights, read_types.clone()).map_err(Usage::error)?;
     if rights.rights.is_empty() {
@@ -213,7 +218,10 @@ fn create(terminal: &Terminal, arguments: &NewArguments) -> anyhow::Result<Exit>
                 })?;
             Ok(())
         }
-        Target::File(path) => Offline::open(&path)?.create(name, secret.hash(), rights.clone(), expires),
+        Target::File(path) => {
+            let creation = if *create { Creation::Asked } else { Creation::IfNeverServed };
+            Offline::open_or_create(&path, creation)?.create(name, secret.hash(), rights.clone(), expires)
+        }
     });
     if let (Err(_), Some((path, _))) = (&created, &file) {
         // The file is removed, or else it would make the same command fail after the cause is fixed.

@@ -15,7 +15,12 @@ use dacapo_core::{
 };
 
 use super::TokenEntry;
-use crate::{exit::Usage, production, store::cli_error, wrong_store};
+use crate::{
+    exit::Usage,
+    production,
+    store::cli_error,
+    wrong_store::{self, Creation},
+};
 
 /// The author that the audit trail shows: anybody who may write to the file.
 const AUTHOR: &str = "$file";
@@ -54,18 +59,18 @@ impl Writer {
 impl Offline {
     /// Opens a store, and fails if it is missing.
     pub(super) fn open_existing(path: &Path) -> anyhow::Result<Self> {
-        if let Some(address) = location::address(path).map_err(cli_error)? {
-            if production::runtime()?.block_on(Postgres::is_missing(&address)).map_err(cli_error)? {
-                return Err(no_store(path));
-            }
-        } else if wrong_store::is_missing(path) {
-            return Err(no_store(path));
-        }
-        Self::open(path)
+        if is_missing(path)? { Err(no_store(path)) } else { Self::open(path) }
     }
 
-    /// Opens a store, and creates it if it is missing.
-    pub(super) fn open(path: &Path) -> anyhow::Result<Self> {
+    /// Opens a store, and creates it if it is missing and may be created.
+    pub(super) fn open_or_create(path: &Path, creation: Creation) -> anyhow::Result<Self> {
+        match creation.refusal(path) {
+            Some(refusal) if is_missing(path)? => Err(refusal),
+            _ => Self::open(path),
+        }
+    }
+
+    fn open(path: &Path) -> anyhow::Result<Self> {
         // The new term fences any bus that believes that it still owns the store.
         let (recovered, book, mut store) = if let Some(address) = location::address(path).map_err(cli_error)? {
             let mut store = Blocking::open(async move { Postgres::open(&address).await }).map_err(cli_error)?;
@@ -148,6 +153,13 @@ pub(super) fn list(path: &Path) -> anyhow::Result<Vec<TokenEntry>> {
         revoked: token.revoked,
     };
     Ok(book.tokens().map(entry).collect())
+}
+
+fn is_missing(store: &Path) -> anyhow::Result<bool> {
+    match location::address(store).map_err(cli_error)? {
+        Some(address) => production::runtime()?.block_on(Postgres::is_missing(&address)).map_err(cli_error),
+        None => Ok(wrong_store::is_missing(store)),
+    }
 }
 
 /// Reads all tokens of a store.

@@ -63,6 +63,7 @@ fn a_file_that_shares_lines_with_another_is_not_published_in_part() {
         2,
         &["1 new event", "line 2 has no id", "before it are in the log"],
     );
+    assert_says(&publish_lines(&scratch, &bus, &wednesday), 2, &["0 new events", "line 2 has no id"]);
 }
 
 #[test]

@@ -84,6 +84,10 @@ class _Progress:
         return Outcome(error=f"expired, so it is not sent; an earlier attempt may have taken effect{last}")
 
 
+def _has_own_key(call: Event) -> bool:
+    return PLACE not in call.attributes and bool(call.data["call"]["request"].get("idempotency_key"))
+
+
 class Courier(Instance[None]):
     def __init__(self, name: str, outside: Outside, options: Options, settings: Settings) -> None:
         definition = Definition(name, lambda: None, handlers={ids.CALL_REQUESTED + name: self._answer})
@@ -218,7 +222,7 @@ class Courier(Instance[None]):
     async def _read_earlier_calls(self, event: Event, progress: _Progress) -> None:
         if self._outside.key_lifetime is None or progress.earlier is not None or progress.doubt.is_asked_again is False:
             return
-        if PLACE in event.attributes or not event.data["call"]["request"].get("idempotency_key"):
+        if not _has_own_key(event):
             return
         history = await self.repeated(lambda: self._histories.of(event))
         progress.earlier = history.before(event)
@@ -255,10 +259,12 @@ class Courier(Instance[None]):
     async def _is_last(self, event: Event, progress: _Progress, reply: Reply) -> bool:
         """Whether the status of this reply is the call's response."""
         call, status, doubt = event.data["call"], reply.outcome.status, progress.doubt
-        if self._outside.holds(reply, doubt.may_have_acted) or not is_final(call, status):
+        if self._is_held(event, progress, reply) or not is_final(call, status):
             return False
         if doubt.depends_on_earlier_calls(status):
             doubt.is_asked_again = await self._is_asked_again(event)
+            if self._is_held(event, progress, reply):
+                return False
         if doubt.retries_conflict(status):
             # The outside may be busy with an earlier attempt.
             longest_pause = min(PAUSE_FIRST * 2.0 ** min(progress.failures, 20), PAUSE_MAX)
@@ -282,7 +288,7 @@ class Courier(Instance[None]):
         """Returns the outcome instead, if there can be no other attempt."""
         call, why, at_least = event.data["call"], progress.last_failure, reply.retry_after
         to_deadline, to_expiry = progress.to_deadline(), progress.left(call.get("expiry_ms", math.inf))
-        if is_held := self._outside.holds(reply, progress.doubt.may_have_acted):
+        if is_held := self._is_held(event, progress, reply):
             why = progress.last_failure = f"{why}, held until the credentials work"
             at_least = min(at_least, HELD_PAUSE_MAX)
         if is_held or self._renews_deadline(event, progress, reply):
@@ -301,12 +307,20 @@ class Courier(Instance[None]):
         await self._pause(progress, wait, why)
         return None
 
+    def _is_held(self, event: Event, progress: _Progress, reply: Reply) -> bool:
+        return self._outside.holds(reply, self._may_wait(event, progress))
+
+    def _may_wait(self, event: Event, progress: _Progress) -> bool:
+        """Whether a call may be repeated days later. Without a key lifetime, only one whose key is certainly unused may."""
+        may_be_asked_again = _has_own_key(event) and progress.doubt.is_asked_again is None
+        return self._outside.key_lifetime is not None or (progress.doubt.is_untried and not may_be_asked_again)
+
     def _renews_deadline(self, event: Event, progress: _Progress, reply: Reply) -> bool:
         """An attempt that cannot have acted uses up no default deadline, for up to 30 days."""
         is_unprocessed = reply.outcome.status in (425, 429) or reply.sent != "perhaps"
         is_default = event.data["call"]["deadline_ms"] == calls.DEFAULT_DEADLINE_MS or calls.DEFAULT_DEADLINE in event.attributes
         is_in_time = (self._age(event) + reply.retry_after) * 1000 < calls.WAIT_MS_MAX
-        return is_unprocessed and is_default and is_in_time and self._outside.may_wait(progress.doubt.may_have_acted)
+        return is_unprocessed and is_default and is_in_time and self._may_wait(event, progress)
 
     async def _pause(self, progress: _Progress, seconds: float, why: str) -> None:
         if not progress.broken_bodies.first:

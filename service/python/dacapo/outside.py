@@ -78,14 +78,10 @@ class Outside:
             attributes[KEY_LIFETIME] = str(round(self.key_lifetime * 1000))
         return attributes
 
-    def may_wait(self, may_have_acted: bool) -> bool:
-        """Whether a call may be repeated days later. Without a key lifetime, nothing would keep that from acting twice."""
-        return self.key_lifetime is not None or not may_have_acted
-
-    def holds(self, reply: Reply, may_have_acted: bool) -> bool:
+    def holds(self, reply: Reply, may_wait: bool) -> bool:
         """Whether the call waits until the credentials work."""
         if self._holds_unauthorized is None:
-            return reply.outcome.status == 401 and self.may_wait(may_have_acted)
+            return reply.outcome.status == 401 and may_wait
         return self._holds_unauthorized and (reply.outcome.status in (401, 403) or reply.sent == "lacks headers")
 
     async def attempt(self, request: Frame, timeout: float) -> Reply:

@@ -92,7 +92,7 @@ class Step(Generic[S]):
         under the same key and `name`, which is the type by default. If this very step has set that one, it is an error.
         """
         name = type if name is None else name
-        timer = schedule.setting(type, key, data, name, after, at)
+        timer = plain(schedule.setting(type, key, data, name, after, at))
         if self._timers.setdefault((key, name), timer) != timer:
             raise ValueError(f"this step has set the timer {name} of {key} already; give each a `name`, or cancel the first")
         self.emit(schedule.SET, key, timer)

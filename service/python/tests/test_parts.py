@@ -345,11 +345,12 @@ class Timers(unittest.IsolatedAsyncioTestCase):
 
     async def test_a_timer_replaces_none_of_its_own_step(self):
         def remind(step, *, cancels):
-            step.schedule("Due", "a", after=1)
+            step.schedule("Due", "a", data := {"n": 1}, after=1)
             step.schedule("Due", "a", after=2, name="other")
             if cancels:
                 step.cancel("a", "Due")
-            step.schedule("Due", "a", after=3)
+            data["n"] = 2
+            step.schedule("Due", "a", data, after=1)
 
         fixture = Fixture(Service("shop", int))
         await fixture.decide(lambda step: remind(step, cancels=True))

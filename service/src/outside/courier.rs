@@ -288,8 +288,10 @@ impl<T: Transport> Courier<T> {
         }
         let status = open.status.map(|(status, _)| status);
         // Without a key lifetime, nothing would keep a late repeat from acting twice.
-        let may_wait = self.key_lifetime.is_some()
-            || self.instance.service().doubts.as_ref().is_some_and(|doubts| !doubts.may_have_acted(&open.event));
+        let is_new = |doubts: &Doubts| {
+            doubts.is_untried(&open.event) && !(open.has_own_key() && doubts.may_be_asked_again(&open.event))
+        };
+        let may_wait = self.key_lifetime.is_some() || self.instance.service().doubts.as_ref().is_some_and(is_new);
         let is_held = match self.hold {
             Hold::Nothing => false,
             Hold::Unauthorized => status == Some(401) && may_wait,

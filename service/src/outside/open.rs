@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use dacapo_core::{
     Event, Now, Timestamp,
     attributes::{TRACEPARENT, TRACESTATE, is_traceparent},
-    call::{CallRequest, DEFAULT_DEADLINE, DEFAULT_DEADLINE_MS, FACT, WAIT_MS_MAX},
+    call::{CallRequest, DEFAULT_DEADLINE, DEFAULT_DEADLINE_MS, FACT, PLACE, WAIT_MS_MAX},
     digest::digest_of,
 };
 
@@ -141,6 +141,11 @@ impl Open {
         let (Some(expiry), Some(expiry_ms)) = (self.progress.expiry, self.call.expiry_ms) else { return false };
         self.attempt.is_none()
             && (expiry <= now.monotonic || Duration::from_millis(expiry_ms) <= age_of(&self.event, now))
+    }
+
+    /// Whether its handler chose its idempotency key. A default key may be stored in the request too, but has the attribute `PLACE`.
+    pub(super) fn has_own_key(&self) -> bool {
+        self.has_explicit_key && self.event.attributes.get(PLACE).is_none()
     }
 
     /// Whether it has the default deadline, and its next attempt would come within 30 days of its commit.

@@ -93,6 +93,10 @@ class Progress {
   }
 }
 
+function hasOwnKey({ attributes, data }: CallEvent): boolean {
+  return !attributes?.[PLACE] && Boolean(data.call.request.idempotency_key);
+}
+
 export class Courier extends Instance<null> {
   /** The latest attempt of each call outlasts its delivery, since the event may come again. */
   private readonly attempts = new Map<string, Promise<Reply>>();
@@ -223,9 +227,10 @@ export class Courier extends Instance<null> {
   /** Whether the status of this reply is the call's response. */
   private async isLast(event: CallEvent, progress: Progress, reply: Reply): Promise<boolean> {
     const [{ status }, { doubt }] = [reply, progress];
-    if (this.outside.holds(reply, doubt.mayHaveActed) || !isFinal(event.data, status)) return false;
+    if (this.isHeld(event, progress, reply) || !isFinal(event.data, status)) return false;
     if (doubt.dependsOnEarlierCalls(status)) {
       doubt.isAskedAgain = await within(READ_MAX_MS, () => new Unanswered(), (late) => this.isAskedAgain(event, late)).catch(() => true);
+      if (this.isHeld(event, progress, reply)) return false;
     }
     if (!doubt.retriesConflict(status)) return true;
     // The outside may be busy with an earlier attempt.
@@ -245,7 +250,7 @@ export class Courier extends Instance<null> {
   /** Returns the outcome instead, if there can be no other attempt. */
   private async waitToRepeat(event: CallEvent, progress: Progress, reply: Reply, signal: AbortSignal): Promise<Outcome | undefined> {
     const { expiry_ms = Infinity } = event.data.call;
-    const isHeld = this.outside.holds(reply, progress.doubt.mayHaveActed);
+    const isHeld = this.isHeld(event, progress, reply);
     const isRenewed = isHeld || this.renewsDeadline(event, progress, reply);
     if (isHeld) progress.lastFailure += ", held until the credentials work";
     const atLeastMs = isHeld ? Math.min(reply.retryAfterMs, HELD_PAUSE_MAX_MS) : reply.retryAfterMs;
@@ -266,12 +271,22 @@ export class Courier extends Instance<null> {
     await this.pause(progress, waitMs, why, signal);
   }
 
+  private isHeld(event: CallEvent, progress: Progress, reply: Reply): boolean {
+    return this.outside.holds(reply, this.mayWait(event, progress));
+  }
+
+  /** Whether a call may be repeated days later. Without a key lifetime, only one whose key is certainly unused may. */
+  private mayWait(event: CallEvent, { doubt }: Progress): boolean {
+    const mayBeAskedAgain = hasOwnKey(event) && doubt.isAskedAgain === undefined;
+    return this.outside.keyLifetimeMs !== undefined || (doubt.isUntried && !mayBeAskedAgain);
+  }
+
   /** An attempt that cannot have acted uses up no default deadline, for up to 30 days. */
   private renewsDeadline(event: CallEvent, progress: Progress, { status, sent, retryAfterMs }: Reply): boolean {
     const isUnprocessed = status === 425 || status === 429 || sent !== "perhaps";
     const isDefault = event.data.call.deadline_ms === DEFAULT_DEADLINE_MS || event.attributes?.[DEFAULT_DEADLINE] !== undefined;
     const isInTime = this.busClock.ageMs(event) + retryAfterMs < WAIT_MS_MAX;
-    return isUnprocessed && isDefault && isInTime && this.outside.mayWait(progress.doubt.mayHaveActed);
+    return isUnprocessed && isDefault && isInTime && this.mayWait(event, progress);
   }
 
   private async pause(progress: Progress, ms: number, why: string, signal: AbortSignal): Promise<void> {
@@ -313,7 +328,7 @@ export class Courier extends Instance<null> {
 
   private async readEarlierCalls(event: CallEvent, progress: Progress, signal: AbortSignal): Promise<void> {
     if (this.outside.keyLifetimeMs === undefined || progress.doubt.isAskedAgain === false) return;
-    if (event.attributes?.[PLACE] || !event.data.call.request.idempotency_key) return;
+    if (!hasOwnKey(event)) return;
     progress.earlier ??= (await this.repeated(() => this.histories.of(event, signal), signal)).before(event);
   }
 

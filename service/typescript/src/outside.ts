@@ -82,14 +82,9 @@ export class Outside {
     return Object.keys(attributes).length > 0 ? attributes : undefined;
   }
 
-  /** Whether a call may be repeated days later. Without a key lifetime, nothing would keep that from acting twice. */
-  mayWait(mayHaveActed: boolean): boolean {
-    return this.keyLifetimeMs !== undefined || !mayHaveActed;
-  }
-
   /** Whether the call waits until the credentials work. */
-  holds({ status, sent }: Reply, mayHaveActed: boolean): boolean {
-    if (this.holdsUnauthorized === undefined) return status === 401 && this.mayWait(mayHaveActed);
+  holds({ status, sent }: Reply, mayWait: boolean): boolean {
+    if (this.holdsUnauthorized === undefined) return status === 401 && mayWait;
     return this.holdsUnauthorized && (status === 401 || status === 403 || sent === "lacks headers");
   }
 

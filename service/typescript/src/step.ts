@@ -65,7 +65,7 @@ export class OpenStep<State> implements HandlerStep<State>, SchedulingStep<State
   hasSeenStates = false;
   private readonly openReads = new OpenReads();
   /** The timers that this step has set, by key and name. */
-  private readonly timers = new Map<string, object>();
+  private readonly timers = new Map<string, unknown>();
   private hasEnded = false;
   private hasSucceeded = false;
   private report?: StepReport;
@@ -101,11 +101,11 @@ export class OpenStep<State> implements HandlerStep<State>, SchedulingStep<State
 
   schedule(type: string, key: string, data: unknown, due: Due): void {
     const timer = setting(type, key, data, due);
-    const [name, id] = [timer.name, JSON.stringify([key, timer.name])];
-    if (!isDeepStrictEqual(this.timers.get(id) ?? timer, timer)) {
+    const [name, id, copy] = [timer.name, JSON.stringify([key, timer.name]), keepingNumbers(timer)];
+    if (!isDeepStrictEqual(this.timers.get(id) ?? copy, copy)) {
       throw new TypeError(`this step has set the timer ${name} of ${key} already; give each a \`name\`, or cancel the first`);
     }
-    this.timers.set(id, timer);
+    this.timers.set(id, copy);
     this.emit(SET, key, timer);
   }
 

@@ -213,10 +213,12 @@ await test("a timer replaces none of its own step", async () => {
   const fixture = new Fixture(new Service("shop", () => 0));
   const remind = (cancels: boolean) =>
     fixture.decide((step) => {
-      step.schedule("Due", "a", null, { afterMs: 1 });
+      const data = { n: 1 };
+      step.schedule("Due", "a", data, { afterMs: 1 });
       step.schedule("Due", "a", null, { afterMs: 2, name: "other" });
       if (cancels) step.cancel("a", "Due");
-      step.schedule("Due", "a", null, { afterMs: 3 });
+      data.n = 2;
+      step.schedule("Due", "a", data, { afterMs: 1 });
     });
   await remind(true);
   await assert.rejects(remind(false), /has set the timer Due of a already/);

@@ -88,6 +88,9 @@ fn a_store_that_was_served_is_not_begun_again_unasked() {
     fs::create_dir(scratch.join("disk")).expect("is made");
     let said = ends(72, &scratch, "serve --listen 127.0.0.1:0 --db ./disk/bus.db");
     assert!(said.contains("has served it before") && said.contains("--create"), "{said}");
+    for other in ["serve --listen 127.0.0.1:0", "token new ops --administer", "personal Paid name"] {
+        assert!(ends(72, &scratch, &format!("{other} --db unmounted/../disk/bus.db")).contains("has served it before"));
+    }
     assert_eq!(fs::read_dir(scratch.join("disk")).expect("is there").count(), 0);
     assert!(log_of_a_start(&scratch, "disk/bus.db", &["--create"]).contains("created a new, empty store"));
 }
@@ -108,6 +111,10 @@ fn a_restore_revives_no_revoked_token() {
         ["ops", "teller", "renewed"].map(|name| words.windows(2).any(|pair| pair == [name, "revoked"]))
     };
     assert!(ends(0, &scratch, "restore monday.db --db bus.db").contains("renewed, teller again"));
+    assert_eq!(revoked(), [false, true, true]);
+    // As after a restore that was killed before it removed its marker.
+    fs::write(scratch.join("bus.db.unfinished-restore"), ".before-restore\n").expect("is written");
+    assert!(ends(0, &scratch, "restore monday.db --db bus.db").contains("--lost bus.db.before-restore --db"));
     assert_eq!(revoked(), [false, true, true]);
     ends(0, &scratch, "restore --lost bus.db.before-restore --db bus.db");
     assert_eq!(revoked(), [false, true, false]);

@@ -125,12 +125,17 @@ fn read_options(mut options: Value) -> Result<OutsideOptions, String> {
     let options: Options = serde_json::from_value(options).map_err(|error| error.to_string())?;
     let header_names = HeaderNames::new(options.key_header, options.response_headers);
     header_names.check()?;
+    if options.hold_unauthorized == Some(true) {
+        return Err(
+            "a 401 is held by default; for a 403, start the service with --outside-hold-unauthorized".to_owned()
+        );
+    }
     let lifetime_of = |seconds: Value| match seconds.as_f64().map(Duration::try_from_secs_f64) {
         Some(Ok(lifetime)) => Ok(lifetime),
         _ => Err(format!("its key_lifetime is {seconds}; give the seconds, such as 86400 for a day")),
     };
     let key_lifetime = options.key_lifetime.map(lifetime_of).transpose()?;
-    Ok(OutsideOptions { key_lifetime, holds_unauthorized: options.hold_unauthorized.unwrap_or(true), header_names })
+    Ok(OutsideOptions { key_lifetime, holds_unauthorized: options.hold_unauthorized.is_none(), header_names })
 }
 
 fn parse(outside: &str, mut given: Value) -> Result<(Call, EventType), String> {

@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use dacapo_core::{
     Now, Position, WallTime,
-    call::{AGE_TO_WARN, PLACE, repeats_since},
+    call::{AGE_TO_WARN, repeats_since},
     details::is_safe,
     wire::{Events, Read},
 };
@@ -113,9 +113,8 @@ impl<T: Transport> Courier<T> {
         if self.key_lifetime_of(open).is_none() || open.progress.earlier.is_some() {
             return false;
         }
-        // A default key may be stored in the request, where it looks explicit. But it has the attribute `PLACE`.
-        let has_own_key = open.has_explicit_key && open.event.attributes.get(PLACE).is_none();
-        has_own_key && self.instance.service().doubts.as_ref().is_none_or(|it| it.may_be_asked_again(&open.event))
+        open.has_own_key()
+            && self.instance.service().doubts.as_ref().is_none_or(|it| it.may_be_asked_again(&open.event))
     }
 
     fn is_key_forgotten(&self, open: &Open, now: WallTime) -> bool {
