@@ -157,7 +157,8 @@ fn a_wrong_password_and_an_unknown_name_are_answered_alike_and_not_for_ever() {
         let wrong = eve.post("/log-in", &[("name", "ada"), ("password", "guessed guessed")]).await;
         let unknown = eve.post("/log-in", &[("name", "nemo"), ("password", "guessed guessed")]).await;
         assert_eq!((wrong.status, unknown.status), (StatusCode::UNAUTHORIZED, StatusCode::UNAUTHORIZED));
-        assert_eq!(wrong.body.replace("ada", "nemo"), unknown.body);
+        // The hexadecimal token of both pages may contain the name too.
+        assert_eq!(wrong.body.replace("ada", "nemo"), unknown.body.replace("ada", "nemo"));
         for _ in 0..2 {
             eve.post("/log-in", &[("name", "ada"), ("password", "guessed guessed")]).await;
         }
