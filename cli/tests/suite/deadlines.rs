@@ -72,6 +72,21 @@ bus:add_event_listener("Charged", function(_, key, _, it) bus:send(it.status and
 }
 
 #[test]
+fn a_mock_that_never_lets_a_call_in_leaves_no_run_stuck() {
+    let service = r#"
+bus:outside("cards", { key_lifetime = 86400 })
+bus:add_event_listener("Placed", function(_, key) bus:call("cards", key, { path = "/charges", answer = "Charged" }) end)
+bus:add_event_listener("Charged", function(_, key, _, it) bus:send(it.status and "Lost" or "GivenUp", key, false, nil, {}) end)"#;
+    for status in [401, 429] {
+        let workload = format!(
+            "bus:outside('cards', function() return {status}, {{}} end)
+            bus:workflow('order', {{ begins = 'Placed', ends = 'GivenUp' }})"
+        );
+        assert_prints(&simulated(service, &workload, &CALM), 0, &["8 ids judged, 0 undecided"]);
+    }
+}
+
+#[test]
 fn a_provider_forgets_a_key_and_only_a_repeat_on_another_event_key_is_sent() {
     let service = |again_on: &str| {
         let script = r#"
