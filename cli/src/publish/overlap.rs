@@ -52,13 +52,14 @@ fn sample(file: File, source: &Source) -> Vec<(u64, EventId)> {
     let (mut sample, mut stride) = (Vec::new(), 1);
     let texts = Lines::of(file).map_while(|(number, text)| Some((number, text.ok()?)));
     for (index, (number, text)) in (0_u64..).zip(texts) {
-        if index % stride == 0 && Draft::of_line(&text).is_ok_and(|draft| draft.needs_id()) {
-            sample.push((index, number, EventId::of(derive_id(index + 1, source, &text))));
+        if index % stride == 0 {
+            let needs_id = Draft::of_line(&text).is_ok_and(|draft| draft.needs_id());
+            sample.push((index, number, needs_id.then(|| EventId::of(derive_id(index + 1, source, &text)))));
         }
         if sample.len() > SAMPLE_MAX {
             stride *= 2;
             sample.retain(|(index, ..)| index % stride == 0);
         }
     }
-    sample.into_iter().map(|(_, number, id)| (number, id)).collect()
+    sample.into_iter().filter_map(|(_, number, id)| Some((number, id?))).collect()
 }
