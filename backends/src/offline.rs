@@ -7,7 +7,7 @@ use dacapo_core::{
     access::TokenBook,
     hooks::Clock as _,
     store::{Commit, Query, QueryPage, Reader, Recovered, StoreError},
-    untried::{CALLS_UNTRIED, UntriedCalls},
+    untried::UntriedCalls,
 };
 
 use crate::clock::SystemClock;
@@ -25,7 +25,7 @@ pub fn first_commit(store: &mut dyn Reader, recovered: &Recovered) -> Result<Com
         record.term = recovered.term;
         let number = commit.events.len() as u64 + 1;
         let id = EventId::of(format!("$bus/{}/{number}", recovered.term));
-        let event = NewEvent::new(id, EventType::of(CALLS_UNTRIED), key.clone(), Data::of(&record));
+        let event = NewEvent::new(id, EventType::of(record.event_type()), key.clone(), Data::of(&record));
         let position = Position(recovered.position.0 + number);
         let time = SystemClock::new().now().wall;
         let event = event.with_source(Source::of("$bus")).accepted(position, head.version.next(), time);

@@ -106,6 +106,7 @@ impl Pair {
                 heartbeat_deadline_ms: 10_000,
                 delivery_deadline_ms: 10_000,
                 credit: hello.credit,
+                folded: None,
             }
             .into(),
             ToBus::Rebuild(rebuild) => {

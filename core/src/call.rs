@@ -51,9 +51,28 @@ pub(crate) const REPEATS: &str = "dacaporepeats";
 #[doc(hidden)]
 pub const UNKNOWN: &str = "$CallUnknown";
 
-/// A call of this age causes a warning if it has no key lifetime, since many providers forget a key after a day.
+/// A key lifetime that stands for "for ever". It is over 300 years.
+#[doc(hidden)]
+pub const FOR_EVER: Duration = Duration::from_secs(10_000_000_000);
+
+/// How the reason begins for which a lane is parked if its handler asks for a call for an old event, or repeats the work of a former service.
+#[doc(hidden)]
+pub const OLD_CALL_HELD: &str = "its handler would act for an old event: ";
+
+/// A call of this age raises an alert if it has no key lifetime, since many providers forget a key after a day.
 #[doc(hidden)]
 pub const AGE_TO_WARN: Duration = Duration::from_secs(20 * 3_600);
+
+/// Says that an external service has no key lifetime, and which line to add.
+#[doc(hidden)]
+pub fn key_lifetime_missing(outside: &str) -> String {
+    format!(
+        "{outside} has no key lifetime, so a call that may have taken effect is held instead of repeated; say for how many \
+         seconds it remembers an idempotency key: `bus:outside(\"{outside}\", {{ key_lifetime = 86400 }})` in Lua, \
+         `key_lifetime=86400` in Python, `keyLifetimeMs: 86_400_000` in TypeScript, `fn key_lifetime` in Rust. 0 means that it has \
+         no such keys, and 1e10 for ever"
+    )
+}
 
 /// Reads the attribute [`KEY_LIFETIME`].
 #[doc(hidden)]

@@ -71,6 +71,7 @@ pub mod duration;
 pub mod event;
 #[doc(hidden)]
 pub mod finding;
+pub mod folds;
 pub mod glob;
 pub mod hashed;
 pub mod hooks;

@@ -34,6 +34,9 @@ pub const BATCH_EVENTS_MAX: usize = 1_024;
 /// Guards in one publish or completion, for the same reason.
 pub const BATCH_GUARDS_MAX: usize = 1_024;
 
+/// What to do about more guards than that.
+pub const TOO_MANY_GUARDS_ADVICE: &str = "read fewer states, or read them by `get_unguarded` in Lua, `stateUnguarded` in TypeScript, or else `state_unguarded`";
+
 /// Different types on one key. A key's head remembers the last version of each, so that a delivery can name the
 /// previous version of the types that its service takes.
 pub const TYPES_PER_KEY_MAX: usize = 64;

@@ -4,6 +4,7 @@ use serde_json::Value;
 
 use crate::{
     bus::PROBED_BY,
+    call::OLD_CALL_HELD,
     event::Event,
     pause::{PAUSED, PausedBy, RESUMED},
 };
@@ -27,6 +28,15 @@ pub(crate) fn restore_advice(courier: &str) -> String {
     )
 }
 
+/// Returns advice for a service whose calls for old events are held.
+pub fn old_call_advice(service: &str) -> String {
+    format!(
+        "If that work was done before, as under a former name of the service, run `dacapo skip {0} --old-events`. To do \
+         it now, run `dacapo retry {0} --all`",
+        quoted(service)
+    )
+}
+
 impl Notice {
     /// The types of the events that have a notice.
     pub const TYPES: &[&str] = &["$Parked", PAUSED, RESUMED, "$Retried", "$Skipped", "$TypeNotTaken", "$TypesChanged"];
@@ -43,6 +53,11 @@ impl Notice {
         let lane = format!("{} {}", quoted(&service), quoted(&key));
         let id = event.causation.as_ref().map_or("", |id| id.as_str());
         let sentence = match event_type {
+            "$Parked" if field("reason").starts_with(OLD_CALL_HELD) => format!(
+                "the key {key} of {service} is parked at event {id}, since {}. {}",
+                field("reason"),
+                old_call_advice(&service)
+            ),
             "$Parked" if data["probed"] == true => format!(
                 "the key {key} of {service} is parked at event {id}, after {} failures: {}; its later events wait; the bus \
                  tries it again by itself, and `dacapo skip {lane}` passes the event over",
@@ -79,13 +94,6 @@ impl Notice {
             // Only `$TypesChanged` is left. It comes from a move, from an instance (then it has `added`), or from an administrator.
             _ if data["by"] == crate::streams::MOVED_BY => {
                 format!("{service} has moved to {}; what it has done is not delivered again", field("from_beginning"))
-            }
-            _ if data["added"].as_array().is_some_and(Vec::is_empty) => {
-                format!(
-                    "{} takes only some of the types of {service}, which are: {}",
-                    field("instance"),
-                    field("types")
-                )
             }
             _ if data["added"].is_array() => format!(
                 "{service} also takes {} from now on, because {} does; to handle earlier events too, run `dacapo types \

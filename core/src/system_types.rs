@@ -12,9 +12,11 @@ pub const EVERY: &str = "$$*";
 
 /// The system types of this release, sorted.
 pub const ALL: &[&str] = &[
+    "$AttemptsNoted",
     "$CallUnknown",
     "$CallsUntried",
     "$Fenced",
+    "$FoldsAdded",
     "$ForgettingLifted",
     "$Forgotten",
     "$Forked",
@@ -24,6 +26,7 @@ pub const ALL: &[&str] = &[
     "$Parked",
     "$Paused",
     "$PersonalDeclared",
+    "$ProbesBegun",
     "$ReadModelReported",
     "$ReadingsNoted",
     "$Resumed",

@@ -5,6 +5,9 @@
 //! * It is valid only for the very next term. A bus in between may have delivered without writing anything, and every
 //!   restore, copy and accepted loss skips a term.
 //! * A later `$Resumed` invalidates it.
+//!
+//! `$AttemptsNoted` is the same record for a courier whose attempts are written down in its lanes. It holds while calls are
+//! delivered, so no `$Resumed` invalidates it. One with `ended` does.
 
 use std::collections::BTreeSet;
 
@@ -18,6 +21,9 @@ use crate::{
 
 /// The type of its event.
 pub const CALLS_UNTRIED: &str = "$CallsUntried";
+
+/// The type of its event if attempts are written down.
+pub(crate) const ATTEMPTS_NOTED: &str = "$AttemptsNoted";
 
 /// A record lists at most this many calls. If more are in doubt, `after` is raised to cover the oldest.
 const EXCEPTIONS_MAX: usize = 10_000;
@@ -34,23 +40,30 @@ pub struct UntriedCalls {
     pub after: Position,
     /// These later calls are in doubt too.
     pub except: BTreeSet<Position>,
+    /// Whether it was read from an `$AttemptsNoted`.
+    #[serde(skip)]
+    pub(crate) rests_on_notes: bool,
 }
 
 impl UntriedCalls {
     pub(crate) fn new(service: ServiceName, term: Term, after: Position, in_doubt: &BTreeSet<Position>) -> Self {
         // `unlisted` is the newest call in doubt that does not fit into the list.
         let after = in_doubt.iter().nth_back(EXCEPTIONS_MAX).map_or(after, |unlisted| after.max(*unlisted));
-        Self { service, term, after, except: in_doubt.range(after.next()..).copied().collect() }
+        Self { service, term, after, except: in_doubt.range(after.next()..).copied().collect(), rests_on_notes: false }
     }
 
-    /// The query for the last record on a courier's key. `None` if there is no record, or the courier was resumed since.
+    /// The type of the event that it was read from.
+    pub fn event_type(&self) -> &'static str {
+        if self.rests_on_notes { ATTEMPTS_NOTED } else { CALLS_UNTRIED }
+    }
+
+    /// The query for the last record on a courier's key. `None` if there is none that may be valid.
     pub fn read(key: &Key, head: &KeyHead) -> Option<Read> {
         let latest_version_of =
             |name: &str| head.by_type.iter().find(|(it, _)| it.as_str() == name).map(|(_, version)| *version);
-        let version = latest_version_of(CALLS_UNTRIED)?;
-        if latest_version_of(RESUMED).is_some_and(|resumed| resumed >= version) {
-            return None;
-        }
+        // `None` is less than any version.
+        let of_stop = latest_version_of(CALLS_UNTRIED).filter(|version| Some(*version) > latest_version_of(RESUMED));
+        let version = of_stop.max(latest_version_of(ATTEMPTS_NOTED))?;
         Some(Read::Key { key: key.clone(), after: Version(version.0 - 1), types: Vec::new(), limit: 1 })
     }
 
@@ -61,7 +74,8 @@ impl UntriedCalls {
 
     pub(crate) fn in_page(page: &Page) -> Option<Self> {
         let Page::Key { events, .. } = page else { return None };
-        events.first()?.data.to().ok()
+        let event = events.first()?;
+        Some(Self { rests_on_notes: event.event_type.as_str() == ATTEMPTS_NOTED, ..event.data.to().ok()? })
     }
 }
 

@@ -119,6 +119,16 @@ pub struct Extend {
     pub position: Position,
     /// As it was delivered.
     pub token: Token,
+    /// A courier is about to attempt this call. The bus writes that down before it responds to any later `read`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub attempts: bool,
+}
+
+impl Extend {
+    /// Only renews the deadline.
+    pub fn new(position: Position, token: Token) -> Self {
+        Self { position, token, attempts: false }
+    }
 }
 
 /// What a [`Read`] reads.
@@ -207,6 +217,9 @@ pub struct Welcome {
     pub delivery_deadline_ms: u64,
     /// The credit that was granted.
     pub credit: u32,
+    /// What the releases of the service have folded, if that is more than the `hello` has named.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub folded: Option<Box<crate::folds::FoldRecord>>,
 }
 
 /// Answers [`Publish`]: one receipt for each event, in order.

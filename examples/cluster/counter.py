@@ -4,7 +4,7 @@ import asyncio
 
 from dacapo import Event, Service, Step
 
-service = Service("counter", lambda: 0, retry_parked=True)
+service = Service("counter", lambda: 0)
 
 
 @service.on("Added")

@@ -59,6 +59,8 @@ pub struct Introduced {
     pub incarnation: u64,
     /// The credit that it asked for.
     pub credit: u32,
+    /// Whether it has its attempts of calls written down.
+    pub notes_attempts: bool,
 }
 
 /// A connection of the bus.
@@ -196,6 +198,7 @@ impl Connections {
             instance: hello.instance.clone(),
             incarnation: hello.incarnation,
             credit: hello.credit,
+            notes_attempts: hello.capabilities.notes_attempts,
         });
     }
 

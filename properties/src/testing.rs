@@ -287,6 +287,7 @@ impl Run {
             heartbeat_deadline_ms: 5_000,
             delivery_deadline_ms: 30_000,
             credit,
+            folded: None,
         };
         self.send(connection, welcome);
     }
@@ -311,7 +312,7 @@ impl Run {
 
     pub(crate) fn extend(&mut self, connection: u64, position: u64, epoch: u64, attempt: u32) {
         let token = self.token(connection, epoch, attempt);
-        self.receive(connection, wire::Extend { position: Position(position), token });
+        self.receive(connection, wire::Extend::new(Position(position), token));
     }
 
     pub(crate) fn publish(&mut self, connection: u64, request: u64, events: impl Into<Vec<NewEvent>>) {
@@ -430,6 +431,7 @@ impl Run {
             heartbeat_deadline_ms: 5_000,
             delivery_deadline_ms: 30_000,
             credit: 1,
+            folded: None,
         };
         self.push(instance, What::FrameReceived { connection: 2, frame: Frame::from(FromBus::from(welcome)) });
     }

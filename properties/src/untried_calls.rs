@@ -1,12 +1,13 @@
 //! Promise 32: a bus marks a call as untried only if it is, and the mark survives a pause or an orderly restart.
 //!
 //! * A call is untried if it was never delivered, or its last delivery was given back as untried.
+//! * A delivery to a courier that notes its attempts counts only once the bus has confirmed a note, by responding to the next read.
 //! * If a bus has recorded that it stopped delivering, a call that is requested after that is untried for the next bus.
 
 use std::collections::BTreeMap;
 
 use dacapo_core::{
-    Position, ServiceName, Term, Timestamp,
+    NodeName, Position, ServiceName, Term, Timestamp,
     bookkeeping::CALL_REQUESTED,
     call::UNTRIED,
     digest::StableHasher,
@@ -17,6 +18,7 @@ use dacapo_core::{
 };
 
 use crate::{
+    connections::Introduced,
     kinds::Kinds,
     known::Known,
     log::Log,
@@ -37,9 +39,20 @@ pub const PROMISE: Promise = Promise {
 pub(crate) struct UntriedCallsAreKnown {
     /// The token and the moment of each call's last delivery. `None` if that delivery was given back as untried.
     last_deliveries: BTreeMap<Position, Option<(Token, Moment)>>,
+    /// The notes of attempts that are not yet confirmed.
+    notes: Vec<Note>,
     /// Where the log ended when the last bus started.
     log_end_at_start: Position,
     checks: u64,
+}
+
+#[derive(Debug, Clone)]
+struct Note {
+    call: Position,
+    token: Token,
+    connection: (NodeName, u64),
+    /// The read that followed it.
+    read: Option<u64>,
 }
 
 impl Observer for UntriedCallsAreKnown {
@@ -48,10 +61,12 @@ impl Observer for UntriedCallsAreKnown {
     }
 
     fn looks_at(&self) -> Kinds {
-        Kinds::DELIVER.and(Kinds::NACK).and(Kinds::RECOVERED).and(Kinds::LOG_REPLACED)
+        let of_notes = Kinds::EXTEND.and(Kinds::HEARD_OTHER).and(Kinds::EVENTS).and(Kinds::FENCED);
+        Kinds::DELIVER.and(Kinds::NACK).and(Kinds::RECOVERED).and(Kinds::LOG_REPLACED).and(of_notes)
     }
 
     fn observe(&mut self, known: &Known, record: &Record) -> Verdict {
+        self.follow_notes(record);
         match &record.what {
             What::Recovered { recovered } => self.log_end_at_start = recovered.position,
             What::LogReplaced { position, .. } => drop(self.last_deliveries.split_off(&position.next())),
@@ -69,7 +84,7 @@ impl Observer for UntriedCallsAreKnown {
                 if let (FromBus::Deliver(deliver), Some(receiver)) = (&**frame, receiver)
                     && deliver.event.event_type.as_str().starts_with(CALL_REQUESTED)
                 {
-                    return self.check_delivery(known.log(), record, &receiver.service, deliver);
+                    return self.check_delivery(known.log(), record, receiver, deliver);
                 }
             }
             _ => {}
@@ -85,11 +100,43 @@ impl Observer for UntriedCallsAreKnown {
 }
 
 impl UntriedCallsAreKnown {
-    fn check_delivery(&mut self, log: &Log, record: &Record, courier: &ServiceName, deliver: &Deliver) -> Verdict {
-        let (call, token) = (deliver.event.position, deliver.token);
+    fn follow_notes(&mut self, record: &Record) {
+        let is_on =
+            |note: &Note, connection: &u64| note.connection.1 == *connection && note.connection.0 == record.node;
+        match &record.what {
+            What::Recovered { .. } => self.notes.retain(|note| note.connection.0 != record.node),
+            What::FrameReceived { connection, frame: Frame::ToBus(frame) } => match &**frame {
+                ToBus::Extend(extend) if extend.attempts => {
+                    let connection = (record.node.clone(), *connection);
+                    self.notes.push(Note { call: extend.position, token: extend.token, connection, read: None });
+                }
+                ToBus::Read(read) => {
+                    for note in self.notes.iter_mut().filter(|note| is_on(note, connection)) {
+                        note.read.get_or_insert(read.request);
+                    }
+                }
+                ToBus::Nack(nack) => self.notes.retain(|note| (note.call, note.token) != (nack.position, nack.token)),
+                _ => {}
+            },
+            What::FrameSent { connection, frame: Frame::FromBus(frame) } => match &**frame {
+                FromBus::Fenced(it) => self.notes.retain(|note| (note.call, note.token) != (it.position, it.token)),
+                FromBus::Events(page) => {
+                    for note in self.notes.extract_if(.., |it| is_on(it, connection) && it.read == Some(page.request)) {
+                        self.last_deliveries.insert(note.call, Some((note.token, record.into())));
+                    }
+                }
+                _ => {}
+            },
+            _ => {}
+        }
+    }
+
+    fn check_delivery(&mut self, log: &Log, record: &Record, receiver: &Introduced, deliver: &Deliver) -> Verdict {
+        let (call, token, courier) = (deliver.event.position, deliver.token, &receiver.service);
         let is_marked_untried = deliver.event.attributes.get(UNTRIED).is_some();
         self.checks += 1;
-        match self.last_deliveries.insert(call, Some((token, record.into()))) {
+        let counts = !(receiver.notes_attempts && is_marked_untried);
+        match self.last_deliveries.insert(call, counts.then(|| (token, record.into()))) {
             // The call was delivered before, and was not given back as untried.
             Some(Some((_, before))) if is_marked_untried => {
                 let message = format!(

@@ -2,7 +2,7 @@
 
 local settings = require "settings"
 
-bus:register("accounts", { start = settings.start, retry_parked = settings.retry_parked })
+bus:register(settings.name or "accounts", { start = settings.start, retry_parked = settings.retry_parked })
 
 local function say(line) log:info("puppet says " .. json.encode(line)) end
 
@@ -21,6 +21,8 @@ local function fold(event_type, key, _, data)
   redis:set(key, account)
 end
 for _, event_type in ipairs({ "Deposited", "Withdrawn", "Signed" }) do bus:add_rebuild_handler(event_type, fold) end
+for _, event_type in ipairs(settings.folds or {}) do bus:add_rebuild_handler(event_type, fold) end
+for _, event_type in ipairs(settings.retired or {}) do bus:retired(event_type) end
 
 local ends = {
   error = function() error("it fails") end,
@@ -43,15 +45,15 @@ end
 local function carry_out(order)
   if order.counts then return bus:send("Stated", "statements", true, nil, { events = #bus:query(order.account) }) end
   if order.renews then return renew(order.account, order.renews) end
-  local account = guarded(order.account)
-  if order.needs and guarded(order.needs).balance == 0 then error("not yet") end
-  local is_allowed = not order.unless or guarded(order.unless).balance == 0
+  local account = order.unguarded and redis:get_unguarded(order.account) or account_of(order.account)
+  if order.needs and account_of(order.needs).balance == 0 then error("not yet") end
+  local is_allowed = not order.unless or account_of(order.unless).balance == 0
   if order.greet then
     bus:send("Greeted", "letters", true, nil, { name = account.name })
   elseif is_allowed and account.balance >= order.amount then
-    bus:send("Withdrawn", order.account, false, nil, { amount = order.amount })
+    bus:send("Withdrawn", order.account, true, nil, { amount = order.amount })
   elseif order.otherwise ~= "nothing" then
-    bus:send("Declined", order.account, false, nil, { amount = order.amount })
+    bus:send("Declined", order.account, true, nil, { amount = order.amount })
     if order.otherwise == "refuse" then return (account.name .. " has " .. account.balance):match("^ ?(.*)") end
   end
   if order["end"] then ends[order["end"]]() end

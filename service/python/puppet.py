@@ -20,7 +20,7 @@ TLS = ssl.create_default_context(cafile=SETTINGS["ca"]) if "ca" in SETTINGS else
 OPTIONS: Line = {"tls": TLS, "timeout": SETTINGS.get("timeout", 30), "numbers": "decimal" if "numbers" in SETTINGS else "native"}
 
 accounts: Service[Line] = Service(
-    "accounts",
+    SETTINGS.get("name", "accounts"),
     lambda: {"balance": 0, "name": ""},
     health_at=f"127.0.0.1:{SETTINGS['port']}" if "port" in SETTINGS else None,
     **{name: SETTINGS[name] for name in ("instance", "start", "rebuild", "handling_max", "retry_parked", "retired") if name in SETTINGS},
@@ -71,7 +71,7 @@ async def end(name: str, step: Step[Line]) -> None:
     step.emit("Made", "k", made)
 
 
-@accounts.fold("Deposited", "Withdrawn", "Paid", "Signed")
+@accounts.fold("Deposited", "Withdrawn", "Paid", "Signed", *SETTINGS.get("folds", ()))
 def fold(account: Line, event: Event) -> Line:
     if "says_folds" in SETTINGS:
         say(folds=event.key, event={name: getattr(event, name) for name in event.__slots__})
@@ -94,7 +94,7 @@ async def wait(gate: str, how: str | None) -> None:
 async def carry_out(order: Line, step: Step[Line]) -> None:
     if order.get("detached"):
         return detached.append(asyncio.create_task(carry_out(order | {"detached": False}, step)))
-    account, data = await (accounts if "unguarded" in order else step).state(order["account"]), {"amount": order["amount"]}
+    account, data = await (accounts.state_unguarded if "unguarded" in order else step.state)(order["account"]), {"amount": order["amount"]}
     if "counts" in order:
         return step.emit("Stated", "statements", {"events": len((await accounts.read(order["account"])).events)})
     if "renews" in order:
@@ -104,6 +104,8 @@ async def carry_out(order: Line, step: Step[Line]) -> None:
     if "needs" in order and (await step.state(order["needs"]))["balance"] == 0:
         raise ValueError("not yet")
     is_allowed = "unless" not in order or (await step.state(order["unless"]))["balance"] == 0
+    if "unless_by_service" in order:
+        is_allowed = (await accounts.state(order["unless_by_service"]))["balance"] == 0
     if "pause" in order:
         say(pauses=order["pause"])
         await asyncio.sleep(order["pause"])

@@ -129,12 +129,25 @@ def a_fork_that_redelivers_keeps_the_age_of_calls(world):
 
 
 @rule()
-def without_a_key_lifetime_an_old_call_is_sent_with_a_warning(world):
-    """Without a key lifetime, send a call however late. Log a warning if it may have acted 20 hours before."""
-    service, _ = begin(world, in_turn)
-    tell_time(service.relay, 21 * 3600, applies=lambda frame: frame["token"]["attempt"] > 1)
-    same(outcomes(world, ["/504/201"])["/504/201"]["status"], 201)
-    service.logs("may have taken effect 20 hours ago")
+def without_a_key_lifetime_repeats_are_held(world):
+    """Without a key lifetime, say at the start which line to add. Pause a call that may have acted, or repeats one that may have, unless
+    it only reads. Make all others. A lifetime of 10,000,000,000 s means for ever."""
+    service, outside = begin(world, in_turn, key_lifetime=None)
+    service.logs("mail has no key lifetime")
+    world.publish(told("lost", calls=[{"path": "/504/201"}]), told("busy", calls=[{"path": "/429/202"}]))
+    world.publish(told("read", calls=[{"path": "/504/200", "method": "GET"}]))
+    world.publish(told("again", calls=[{"path": path, "idempotency_key": "a"} for path in ("/203", "/204")]))
+    same([heard(world, key) for key in ("busy", "read", "again")], [[(202, "done")], [(200, "done")], [(203, "done")]])
+
+    def held():
+        [courier] = [it for it in world.ask("GET", "why")["services"] if it["name"] == "accounts.mail"]
+        return sorted(it["key"] for it in courier["calls"] if "key lifetime" in (it["last_status"] or ""))
+
+    until(lambda: held() == ["again", "lost"], "both are held")
+    same((service.stop(), sorted(it.path for it in outside.requests if it.path in ("/504/201", "/204"))), (0, ["/504/201"]))
+    tell_time(relay := world.relay(), 20 * DAY)
+    world.service("two", relay=relay, outside=outside.address, key_lifetime=1e10)
+    same((heard(world, "lost"), heard(world, "again", 2)[1]), ([(201, "done")], (204, "done")))
 
 
 @rule()

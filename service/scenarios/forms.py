@@ -1,6 +1,7 @@
 """Events that older releases wrote."""
 
-from .harness import deposit, event, order, rule, same
+from .harness import deposit, event, order, rule, same, until
+from .harness.web import ask, reply
 
 OLD, RUBBISH = event("Deposited", "ann", {"pounds": 2}), event("Deposited", "ann", {"shells": 3})
 
@@ -51,17 +52,71 @@ def an_unreadable_event_that_was_completed_can_be_skipped(world):
     same(service.state(), 200)
 
 
-@rule("embedded")
-def a_dropped_type_is_told(world):
-    """If you have states, warn at the start of each type that a `$TypesChanged` of your service lists and you do not take, unless
-    the service has retired it."""
+def refusal_of(service, key):
+    """What a reader of a key gets, if that is to be repeated."""
+    if service.has_routes:
+        status, body, _ = ask(service.port, "GET", f"/state/{key}")
+        return status == 503 and body["error"]
+    state = service.state(key)
+    return isinstance(state, tuple) and state[0] == "Unanswered" and state[1]
+
+
+@rule()
+def a_key_with_a_dropped_type_is_refused(world):
+    """Name the types that you fold in `hello`. A key has no state if it holds a type that `welcome` lists under `folded`, and that you
+    neither fold nor have retired. A request for it gets 503, and a delivery that needs it is paused. Other keys go on."""
+    world.serve(failures_max=1)
+    former = world.service(folds=["Credited"])
+    world.handled(world.publish(deposit(5), event("Credited", "ann", {"amount": 2}), deposit(3, "bob")))
+    same((former.state(), former.stop()), (7, 0))
+    world.dacapo("types", "accounts", "--give-up", "Credited", "--bus", world.address)
+    service = world.service("two")
+    service.logs("does not fold Credited")
+    world.publish(deposit(1), order("o", 6), order("p", 3, account="bob"))
+    same(world.decided(1, "bob"), [("Withdrawn", 3)])
+    assert "ann holds Credited" in refusal_of(service, "ann")
+    until(lambda: [it for it in service.relay.all("nack") if "ann holds Credited" in it["reason"] and it["pause_ms"]], "a pause")
+    same((world.decided(), world.events(type="$Parked"), service.stop()), ([], [], 0))
+    service = world.service("three", retired=["Credited"])
+    same(world.decided(1), [("Withdrawn", 6)])
+
+
+@rule()
+def an_older_release_leaves_such_keys_to_the_newer(world):
+    """Drop your states when a `welcome` changes which types those are, and send no commit again that rests on them."""
+    world.serve(failures_max=1)
+    old = world.service()
+    world.handled(world.publish(deposit(5)))
+    old.relay.hold("publish", "Withdrawn")
+    old.begin_request("overtaken", 5)
+    old.relay.held()
+    world.service("two", folds=["Credited"])
+    world.handled(world.publish(event("Credited", "ann", {"amount": -5})))
+    old.relay.cut()
+    until(lambda: "ann holds Credited" in (refusal_of(old, "ann") or ""), "the old release refuses the key")
+    world.publish(*(order(f"o-{n}", 5) for n in range(6)))
+    same((world.decided(6), world.events(type="$Parked")), ([("Declined", 5)] * 6, []))
+
+
+@rule("listeners")
+def a_type_that_was_only_handled_refuses_nothing(world):
+    """A type that a release has only handled is not among them."""
     world.serve()
+    former = world.service(versions=["Debited"], outside=world.server(lambda _: reply(200)).address)
+    world.handled(world.publish(deposit(5), event("Debited", "ann")))
+    former.stop()
+    service = world.service("two")
+    same((service.state(), service.stop(), [line for line in service.log if "Debited" in line and "retired" in line]), (5, 0, []))
 
-    def warnings(instance, **settings):
-        service = world.service(instance, **settings)
-        same(service.stop(), 0)
-        return [line for line in service.log if "does not take" in line]
 
-    same(warnings("first", versions=["Debited"]), [])
-    same(["does not take Debited," in it for it in warnings("renamed", versions=["Charged"])], [True])
-    same(warnings("retired", versions=["Charged"], retired=["Debited"]), [])
+@rule()
+def a_type_from_before_the_record_is_told(world):
+    """Warn of each type that `welcome` lists as `unknown`, unless you fold it, or have retired it. Refuse nothing for it."""
+    world.serve()
+    (relay := world.relay()).change = lambda frame: {name: it for name, it in frame.items() if name != "folds"}
+    former = world.service(relay=relay, folds=["Credited"])
+    world.handled(world.publish(deposit(5), event("Credited", "ann", {"amount": 2})))
+    former.stop()
+    for settings, warnings in (({}, 1), ({"retired": ["Credited"]}, 0)):
+        service = world.service("two", **settings)
+        same((service.state(), service.stop(), sum("does not take Credited" in line for line in service.log)), (5, 0, warnings))

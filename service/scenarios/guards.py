@@ -1,4 +1,4 @@
-"""Events that a service does not fold cause it no conflict."""
+"""What a step has read is guarded, against the events that its service folds."""
 
 import re
 
@@ -25,6 +25,41 @@ def renewed_despite(world, service, rival, reads="state", is_request=False):
     relay.release()
     [timer] = world.events(1, key=account, type="$TimerSet")
     return refusals() - before, timer["data"]["data"]["balance"]
+
+
+def decided_despite(world, service, rival, account, is_request=False, **more):
+    """An event overtakes the commit of an order of 4 from an account with 9. Returns what is decided."""
+    world.handled(world.publish(deposit(9, account)))
+    service.relay.hold("publish" if is_request else "complete", "Withdrawn")
+    if is_request:
+        service.begin_request(f"for-{account}", 4, account=account, otherwise="decline", **more)
+    else:
+        world.publish(order(f"for-{account}", 4, account=account, **more))
+    service.relay.held()
+    world.publish(rival)
+    service.relay.release()
+    return world.decided(1, account)[0][0]
+
+
+@rule()
+def every_state_that_is_read_is_guarded(world):
+    """Guard each state that a step reads, unless it reads it by the name that says otherwise."""
+    world.serve()
+    service = world.service()
+    for is_request, (a, b, c, d) in {False: "abcd", True: "efgh"}.items():
+        same(decided_despite(world, service, deposit(1, f"ban-{a}"), a, is_request, unless=f"ban-{a}"), "Declined")
+        same(decided_despite(world, service, event("Used", f"ban-{b}"), b, is_request, unless=f"ban-{b}"), "Withdrawn")
+        same(decided_despite(world, service, deposit(-9, c), c, is_request), "Declined")
+        same(decided_despite(world, service, deposit(-9, d), d, is_request, unguarded=True), "Withdrawn")
+
+
+@rule("waiting")
+def a_state_that_is_read_through_the_service_is_guarded(world):
+    """That also holds for a state that a step reads through its service, if the step emits anything."""
+    world.serve()
+    service = world.service()
+    for account, is_request in {"a": False, "b": True}.items():
+        same(decided_despite(world, service, deposit(1, f"ban-{account}"), account, is_request, unless_by_service=f"ban-{account}"), "Declined")
 
 
 @rule()

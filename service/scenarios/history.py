@@ -4,26 +4,67 @@ from .harness import deposit, event, rule, same, told
 from .harness.web import reply
 from .harness.world import World
 
-WARNING = "may make calls for old events"
 PASSED_OVER = "has passed over"
 
 
-@rule()
-def a_new_service_warns_of_calls_for_old_events(world: World) -> None:
-    """If you have an outside, warn once when you are given an event from before your `$ServiceRegistered`. Handle it all the same."""
+def rename_after_calls(world: World):
+    """`billing` has made two calls for each of two keys, and is gone. Returns its outside."""
     world.serve()
     outside = world.server(lambda _: reply(200))
-    world.publish(*[told(key, calls=[{"path": "/old"}]) for key in ("ann", "bob")])
-    new = world.service(outside=outside.address)
+    former = world.service(name="billing", outside=outside.address)
+    world.publish(*[told(key, calls=[{"path": f"/{key}"}]) for key in ("ann", "bob") * 2])
+    world.events(4, type="Heard")
+    former.stop()
+    return outside
+
+
+@rule()
+def a_renamed_service_makes_no_call_again_unasked(world: World) -> None:
+    """Leave `start` out of `hello` unless the service has stated it. The bus then answers with `fenced`, and parks the key, if a
+    completion calls for an old event. Handle such an event again if it comes again."""
+    outside = rename_after_calls(world)
+    world.publish(told("cy", calls=[{"path": "/cy"}]))
+    world.service(outside=outside.address)
+    world.events(2, type="$Parked")
+    world.events(1, type="Heard", key="cy")
+    same(sorted(it.path for it in outside.requests), ["/ann", "/ann", "/bob", "/bob", "/cy"])
+    assert "dacapo skip accounts --old-events" in " ".join(world.dacapo("why", "--bus", world.address).split())
+    world.ask("POST", "services/accounts/lanes/bob/retry")
+    world.dacapo("skip", "accounts", "--old-events", "--bus", world.address)
+    world.publish(*[told(key, calls=[{"path": "/new"}]) for key in ("ann", "bob")])
+    outside.until(9)
+    world.round_trip()
+    same(sorted(it.path for it in outside.requests[5:]), ["/bob", "/bob", "/new", "/new"])
+    same(len(world.events(type="$Parked")), 2)
+    same(len(world.events(3, type="Heard", key="ann")), 3)
+
+
+@rule()
+def a_rename_that_is_rolled_back_makes_no_call_again(world: World) -> None:
+    """The same holds for a service that returns, if one that is now gone has made its very request."""
+    world.serve()
+    outside = world.server(lambda _: reply(200))
+    world.service(name="billing", outside=outside.address).stop()
+    renamed = world.service(outside=outside.address)
+    world.publish(told("ann", calls=[{"path": "/ann"}]))
+    world.events(1, type="Heard")
+    renamed.stop()
+    world.publish(told("bob", calls=[{"path": "/bob"}]))
+    world.service("two", name="billing", outside=outside.address)
+    world.events(1, type="$Parked")
     world.events(2, type="Heard")
-    new.stop()
-    world.publish(told("cy", calls=[{"path": "/late"}]))
-    restarted = world.service(outside=outside.address)
-    world.events(3, type="Heard")
-    restarted.stop()
-    same([sum(WARNING in line for line in it.log) for it in (new, restarted)], [1, 0])
-    old = world.ask("GET", "why")["services"][0]["old_events"]
-    same([old["count"], old["calls"], old["waiting"]], [2, 2, False])
+    world.dacapo("skip", "billing", "--old-events", "--bus", world.address)
+    world.publish(told("ann", calls=[{"path": "/new"}]))
+    same((len(world.events(3, type="Heard")), [it.path for it in outside.requests]), (3, ["/ann", "/bob", "/new"]))
+
+
+@rule()
+def a_service_that_asks_for_the_beginning_makes_old_calls(world: World) -> None:
+    """Say `start` if the service has stated it, also if it is the beginning."""
+    outside = rename_after_calls(world)
+    world.service(outside=outside.address, start="beginning")
+    outside.until(8)
+    same(world.events(type="$Parked"), [])
 
 
 @rule()
@@ -37,9 +78,6 @@ def a_service_that_starts_now_makes_no_old_calls(world: World) -> None:
     world.events(1, type="Heard")
     same([request.path for request in outside.requests], ["/new"])
     same(service.state(), 5)
-    service.stop()
-    assert not any(WARNING in line for line in service.log), service.log
-    assert "old_events" not in world.ask("GET", "why")["services"][0]
 
 
 @rule()

@@ -47,18 +47,22 @@ def summary(outcome):
 
 
 @rule()
-def parked_keys_heal_on_request(world):
-    """Say `retry_parked` in `hello` if the service asks for it, and not by default. Handle a probe like any other delivery."""
+def parked_keys_heal_by_default(world):
+    """Say `retry_parked` in `hello`, unless the service has switched that off. Handle a probe like any other delivery. What was
+    parked before the first such `hello` is not probed."""
     # The first probe comes after a third of the delivery deadline.
     world.serve(failures_max=2, backoff_first=1, delivery_deadline=3000)
-    plain = world.service()
+    plain = world.service(retry_parked=False)
+    world.publish(deposit(3), order("old", needs="bob"))
+    world.events(1, type="$Parked")
     same((plain.relay.until("hello").get("retry_parked", False), plain.stop()), (False, 0))
-    service = world.service("two", retry_parked=True)
+    service = world.service("two")
     same(service.relay.until("hello")["retry_parked"], True)
-    world.publish(deposit(2), order("a", needs="bob"), order("b", needs="bob"))
-    world.events(2, type="$Parked")
+    world.publish(order("a", needs="bob"), order("b", needs="bob"))
+    world.events(3, type="$Parked")
     world.publish(deposit(1, "bob"))
     same(world.decided(2), [("Withdrawn", 1)] * 2)
+    same([it["key"] for it in world.ask("GET", "services/accounts/lanes?parked=true")["lanes"]], ["old"])
 
 
 @rule()
@@ -82,14 +86,14 @@ def a_wait_at_the_bus_uses_up_no_deadline(world):
 @rule()
 def an_attempt_that_cannot_have_acted_uses_up_no_default_deadline(world):
     """After 425, 429, or an attempt that was not sent, let the default deadline begin anew, for up to 30 days. It is the default if it is
-    600,000 ms, or the call has `dacapodefaultdeadline`. Without a key lifetime, do so only if its idempotency key is certainly unused."""
+    600,000 ms, or the call has `dacapodefaultdeadline`."""
     service, _ = begin(world, in_turn)
 
     def status(path, **more):
         return outcomes(world, [path], **more)[path].get("status")
 
     tell_time(service.relay, 86400, applies=lambda frame: frame["token"]["attempt"] > 1)
-    same([status("/429/425/503/201"), status("/429/429/201", deadline=900), status("/503/429/201")], [201, None, None])
+    same([status("/429/425/503/201"), status("/429/429/201", deadline=900), status("/503/429/201")], [201, None, 201])
     tell_time(service.relay, 31 * 86400, applies=lambda frame: frame["token"]["attempt"] > 1)
     same(status("/429/429/200"), None)
 
@@ -183,6 +187,74 @@ def a_restart_of_the_bus_loses_no_call_that_is_made_at_most_once(world):
     world.bus.wait()
     world.serve()
     same(([heard(world, key) for key in ("first", "a", "b")], len(outside.requests)), ([[(200, "done")]] * 3, 3))
+
+
+@rule()
+def a_crash_costs_only_open_attempts(world):
+    """With a key lifetime of 0, say `notes_attempts` in `hello`. Before each attempt, send an `extend` with `attempts`, and then a
+    `read`. Begin when that has its response, if the delivery is still open."""
+    world.serve(grace=0)
+    never = barrier(world)
+    outside = world.server(lambda it: ("open" not in it.path or never.wait()) and reply(200))
+    for victim in ("bus", "service"):
+        open_call, waiting = f"open-{victim}", [f"{victim}-{n}" for n in range(3)]
+        service = world.service(victim, outside=outside.address, key_lifetime=0, at_once=1)
+        sent = len(outside.requests)
+        world.publish(call(open_call))
+        outside.until(sent + 1)
+        world.publish(*map(call, waiting))
+        delivered_calls(service, 4)
+        if victim == "bus":
+            world.kill_bus()
+        service.kill()
+        if victim == "bus":
+            world.serve(grace=0)
+        other = world.service(f"after-{victim}", outside=outside.address, key_lifetime=0)
+        same([heard(world, key) for key in (open_call, *waiting)], [[(None, "unknown")]] + [[(200, "done")]] * 3)
+        same((len(outside.requests), other.stop()), (sent + 4, 0))
+
+
+@rule()
+def an_attempt_waits_for_its_note(world):
+    """So begin no attempt whose note the bus has not confirmed. A call whose attempts were all turned away stays untried through a crash."""
+    answers = iter([reply(429, retry_after=300)])
+    service, outside = begin(world, lambda _: next(answers, None) or reply(200), key_lifetime=0)
+    world.publish(call("busy"))
+    service.relay.until("nack", untried=True)
+    service.relay.hold("extend", "attempts")
+    world.publish(call("unnoted"))
+    service.relay.held()
+    world.round_trip()
+    world.kill_bus()
+    service.kill()
+    same(len(outside.requests), 1)
+    world.serve()
+    world.service("two", outside=outside.address, key_lifetime=0)
+    same(([heard(world, key) for key in ("busy", "unnoted")], len(outside.requests)), ([[(200, "done")]] * 2, 3))
+
+
+@rule()
+def a_missing_note_proves_nothing_beside_a_courier_without_notes(world):
+    """A crash leaves all waiting calls in doubt once a courier without `notes_attempts` has connected, and so does a restore."""
+    never = barrier(world)
+    noting, outside = begin(world, lambda _: never.wait() and reply(200), key_lifetime=0, at_once=1)
+    world.publish(call("first"), call("restored"))
+    delivered_calls(noting, 2)
+    world.back_up()
+    world.kill_bus()
+    noting.kill()
+    world.replace_log()
+    noting = world.service("two", outside=outside.address, key_lifetime=0)
+    same((heard(world, "restored"), noting.stop()), ([(None, "unknown")], 0))
+    plain = world.service("three", outside=outside.address)
+    sent = len(outside.requests)
+    world.publish(call("plain"))
+    outside.until(sent + 1)
+    world.kill_bus()
+    plain.kill()
+    world.serve()
+    world.service("four", outside=outside.address, key_lifetime=0)
+    same((heard(world, "plain"), len(outside.requests)), ([(None, "unknown")], sent + 1))
 
 
 @rule()

@@ -146,15 +146,10 @@ def open_attempts_end_before_a_shutdown(world):
 
 @rule()
 def a_401_is_no_refusal(world):
-    """By default, retry after 401 beyond the deadline. But without a key lifetime, a 401 ends a call that may have acted, or is asked again."""
+    """By default, retry after 401 beyond the deadline."""
     service, outside = begin(world, in_turn)
     shorten_pauses(service)
     expect(world, {"/401/401/201": "done"}, deadline=0.001)
-    world.publish(told("k", calls=[{"path": path, "idempotency_key": key} for path, key in (("/424", "a"), ("/401/200", "a"), ("/401/202", "b"))]))
-    same(heard(world, "k", 3), [(424, "unknown"), (401, "unknown"), (202, "done")])
-    same((outcomes(world, ["/503/401/201"])["/503/401/201"]["status"], service.stop()), (401, 0))
-    service = world.service("two", outside=outside.address, key_lifetime=86400)
-    shorten_pauses(service)
     expect(world, {"/503/401/200": "done"})
     service.stop()
     world.service("three", outside=outside.address, hold=False)

@@ -31,6 +31,9 @@ pub struct Unreadable {
     /// `None` if this entry means that there are too many unreadable events to skip.
     pub(crate) position: Option<Position>,
     sentence: String,
+    /// Its type is one that another release folds.
+    #[serde(skip)]
+    pub(crate) is_dropped: bool,
 }
 
 impl Unreadable {
@@ -42,8 +45,12 @@ impl Unreadable {
         Self::with_advice(service, event, panic, "deploy a release that mends this")
     }
 
-    pub(crate) fn with_message(event: &Event, sentence: String) -> Self {
-        Self { key: event.key.clone(), position: Some(event.position), sentence }
+    pub(crate) fn by_dropped_type(event: &Event, sentence: String) -> Self {
+        Self { is_dropped: true, ..Self::with_message(event, sentence) }
+    }
+
+    fn with_message(event: &Event, sentence: String) -> Self {
+        Self { key: event.key.clone(), position: Some(event.position), sentence, is_dropped: false }
     }
 
     fn with_advice(service: &ServiceName, event: &Event, why: &str, advice: &str) -> Self {

@@ -1,25 +1,24 @@
 //! Which event types a release of a service knows on its keys, and therefore which types it has dropped.
 //!
 //! * A key belongs to the longest prefix that it has. A service without enums has only the empty prefix.
-//! * A type is *dropped* on a key if the service folds such keys but does not know the type there, and it is not retired.
-//! * That can be a mistake only if some release of the service has taken the type. Other services may share the key on purpose.
-//! * A strict service refuses such a key. Any other only warns.
+//! * A service refuses a key with a type that another of its releases folds there and this one does not, unless it is retired.
+//! * A type is *dropped* on a key if the service folds such keys but does not know the type there, and it is not retired. Other
+//!   services may share the key on purpose, so only a strict service refuses that too, for the types that it takes or took.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use dacapo_core::{
-    Event, EventType, ServiceName, Version,
+    EventType, ServiceName,
     bookkeeping::{CALL_REQUESTED, is_bookkeeping},
-    store::{EVERY_TYPE, service_key},
-    wire::{Read, ReadWhat},
+    folds::Folds,
+    store::EVERY_TYPE,
 };
-use serde::Deserialize;
 
 use crate::Service;
 
 /// What to do about a dropped type.
 pub(crate) const DROPPED_ADVICE: &str =
-    "if it was renamed, fold its former name too, in an enum by `#[serde(alias)]`; otherwise declare it as `retired`";
+    "fold that type too, in an enum by `#[serde(alias)]`, or declare it as `retired`";
 
 /// The types that one release of a service knows.
 #[doc(hidden)]
@@ -29,12 +28,9 @@ pub struct KnownTypes {
     /// The types that the service gets from the bus. It may know more, such as the other variants of an enum.
     pub(crate) taken: BTreeSet<EventType>,
     pub(crate) retired: BTreeSet<EventType>,
-    pub(crate) has_enums: bool,
     pub(crate) is_strict: bool,
     /// Each function lists the aliases of one enum. Finding them takes time, and only simulations need them.
     pub(crate) aliases: Vec<fn() -> Vec<EventType>>,
-    /// A sentence for each personal field that could not be read once it is forgotten.
-    pub(crate) unforgettable: Vec<String>,
 }
 
 #[derive(Debug, Clone, Default)]
@@ -55,20 +51,40 @@ impl KnownTypes {
         known
     }
 
-    /// Returns a message for each type that the release `former` folds and this one has dropped.
+    /// Returns a message for each type that the release `former` folds and this one lacks.
     pub fn dropped_since(&self, former: &Self, service: &ServiceName) -> Vec<String> {
-        let mut dropped = BTreeSet::new();
-        for (prefix, PrefixTypes { folded, .. }) in &former.prefixes {
-            let is_dropped = |event_type: &&EventType| match (former.has_enums, self.has_enums) {
-                // A prefix stands for the keys that have it.
-                (true, _) => self.has_dropped(event_type, prefix),
-                // The former release does not say on which keys a type occurs.
-                (false, true) => self.lacks(event_type) && !self.knows(event_type),
-                (false, false) => self.has_states() && !self.folds_type(event_type) && !self.is_exempt(event_type),
-            };
-            dropped.extend(folded.iter().filter(is_dropped));
-        }
+        let missing = self.missing(&former.folds());
+        let dropped: BTreeSet<&EventType> = missing.iter().map(|(_, event_type)| event_type).collect();
         dropped.into_iter().map(|event_type| dropped_message(service, event_type)).collect()
+    }
+
+    /// What this release folds.
+    pub(crate) fn folds(&self) -> Folds {
+        self.prefixes.iter().flat_map(|(prefix, it)| it.folded.iter().map(|event_type| (*prefix, event_type))).collect()
+    }
+
+    /// Those of the folds of other releases that this one lacks on some of their keys.
+    pub(crate) fn missing(&self, of_others: &Folds) -> Folds {
+        let own = self.folds();
+        let is_missing = |(prefix, event_type): &(&str, &EventType)| {
+            // A prefix stands for the keys that have it.
+            let longer = self.prefixes.keys().copied().filter(|longer| longer.starts_with(prefix));
+            longer.chain([*prefix]).any(|key| self.leaves_out(event_type, key))
+        };
+        of_others.without(&own).filter(is_missing).collect()
+    }
+
+    /// Whether an event of this type keeps its key from having a state, given what is [missing](Self::missing).
+    pub(crate) fn refuses(&self, missing: &Folds, event_type: &EventType, key: &str) -> bool {
+        (missing.has(event_type, key) && self.leaves_out(event_type, key))
+            || (self.is_strict && self.has_dropped(event_type, key))
+    }
+
+    /// Whether the key has a state, and that is computed without this type, though not on purpose.
+    fn leaves_out(&self, event_type: &EventType, key: &str) -> bool {
+        let owners = self.prefixes.iter().filter(|(prefix, it)| !it.folded.is_empty() && self.owns(prefix, key));
+        let mut folded = owners.map(|(_, owner)| &owner.folded).peekable();
+        folded.peek().is_some() && !folded.any(|types| types.contains(event_type)) && !self.is_exempt(event_type)
     }
 
     /// The types that the service gets from the bus.
@@ -76,19 +92,9 @@ impl KnownTypes {
         &self.taken
     }
 
-    /// Whether the service refuses a key with a dropped type, instead of only warning.
-    pub fn is_strict(&self) -> bool {
-        self.is_strict
-    }
-
     /// The former names of variants, which this release never writes.
     pub fn aliases(&self) -> Vec<EventType> {
         self.aliases.iter().flat_map(|of_enum| of_enum()).collect()
-    }
-
-    /// Names the personal fields that could not be read once they are forgotten.
-    pub fn unforgettable(&self) -> &[String] {
-        &self.unforgettable
     }
 
     pub(crate) fn add(&mut self, prefix: &'static str, types: Vec<EventType>) {
@@ -97,11 +103,6 @@ impl KnownTypes {
 
     pub(crate) fn add_folded(&mut self, prefix: &'static str, types: Vec<EventType>) {
         self.prefixes.entry(prefix).or_default().folded.extend(types);
-    }
-
-    /// Whether the service has states at all.
-    pub(crate) fn has_states(&self) -> bool {
-        self.prefixes.values().any(|of_prefix| !of_prefix.folded.is_empty())
     }
 
     /// Returns the prefix that `key` belongs to, if that is longer than `prefix`. An enum with no prefix and no entity has all keys.
@@ -131,10 +132,6 @@ impl KnownTypes {
         !self.taken.contains(event_type) && self.prefixes.keys().any(|prefix| self.has_dropped(event_type, prefix))
     }
 
-    fn folds_type(&self, event_type: &EventType) -> bool {
-        self.prefixes.values().any(|of_prefix| of_prefix.folded.contains(event_type))
-    }
-
     fn knows(&self, event_type: &EventType) -> bool {
         self.prefixes.values().any(|of_prefix| of_prefix.known.contains(event_type))
     }
@@ -154,39 +151,9 @@ impl KnownTypes {
 
 pub(crate) fn dropped_message(service: &ServiceName, event_type: &EventType) -> String {
     format!(
-        "{service} does not fold {event_type}, which another of its releases takes, so its states lack those events; \
+        "{service} does not fold {event_type}, which another of its releases folds, so it refuses the keys with such events; \
          {DROPPED_ADVICE}"
     )
-}
-
-/// The types that any release of a service has taken, as listed by the `$TypesChanged` events on the service's key.
-#[derive(Debug, Clone, Default)]
-pub(crate) struct TakenTypes {
-    pub(crate) types: BTreeSet<EventType>,
-    /// The version up to which that key has been read.
-    read_up_to: Version,
-}
-
-impl TakenTypes {
-    pub(crate) const LISTED_BY: &str = "$TypesChanged";
-
-    /// Builds the request for the changes that have not been read yet.
-    pub(crate) fn read(&self, service: &ServiceName, request: u64) -> Read {
-        let types = vec![EventType::of(Self::LISTED_BY)];
-        Read { request, what: ReadWhat::Key { key: service_key(service), after: self.read_up_to, types } }
-    }
-
-    pub(crate) fn add(&mut self, change: &Event) {
-        #[derive(Default, Deserialize)]
-        #[serde(default)]
-        struct Listed {
-            types: Vec<EventType>,
-            given_up: Vec<EventType>,
-        }
-        let Listed { types, given_up } = change.data.to().unwrap_or_default();
-        self.types.extend(types.into_iter().chain(given_up));
-        self.read_up_to = change.version;
-    }
 }
 
 #[cfg(test)]
@@ -194,7 +161,7 @@ mod tests {
     use super::*;
 
     fn release(entities: &[(&'static str, &[&str])]) -> KnownTypes {
-        let mut known = KnownTypes { has_enums: true, ..KnownTypes::default() };
+        let mut known = KnownTypes::default();
         for (prefix, names) in entities {
             let types: Vec<EventType> = names.iter().map(|name| EventType::of(*name)).collect();
             known.add(prefix, types.clone());
@@ -212,7 +179,7 @@ mod tests {
 
     #[test]
     fn a_script_that_only_listens_to_a_type_has_dropped_its_fold() {
-        let script = |folded: &[&str]| KnownTypes { has_enums: false, ..release(&[("", folded)]) };
+        let script = |folded: &[&str]| release(&[("", folded)]);
         let (former, mut today) = (script(&["In", "Out"]), script(&["In"]));
         today.add("", vec![EventType::of("Out")]);
         assert_eq!(today.dropped_since(&former, &ServiceName::of("till")).len(), 1);

@@ -14,6 +14,9 @@ use crate::{
     timer::{Tick, Timer},
 };
 
+/// What [`Service::key_lifetime`] returns unless it is implemented. No service states this time.
+pub(crate) const KEY_LIFETIME_UNSTATED: std::time::Duration = std::time::Duration::new(u64::MAX, 1);
+
 /// An event-sourced service: a fold over each key's events, and decisions taken on the folded states.
 ///
 /// [`Typed`](crate::typed::Typed) implements it from enums and functions, which the compiler can check. Prefer that.
@@ -107,10 +110,12 @@ pub trait Service: Clone + Send + Sync + 'static {
     }
 
     /// How long this outside remembers an idempotency key, such as a day. After that, a call that may have taken effect is not
-    /// sent again under its key, and ends as [unknown](crate::outside::Effect::Unknown). By default it is sent however late.
+    /// sent again under its key, and ends as [unknown](crate::outside::Effect::Unknown). `None` means for ever.
+    ///
+    /// A service with outsides must implement this. Until it does, such calls are held, and a simulation does not start.
     fn key_lifetime(&self, outside: &ServiceName) -> Option<std::time::Duration> {
         let _ = outside;
-        None
+        Some(KEY_LIFETIME_UNSTATED)
     }
 
     /// Whether a call that this outside answers with 401 is retried until the credentials work, as it is by default.
@@ -181,8 +186,8 @@ pub trait Service: Clone + Send + Sync + 'static {
         Vec::new()
     }
 
-    /// The types that former releases took, and whose events are left out of the states on purpose. Any other dropped type
-    /// causes a warning in the service's log, in a rehearsal and in a simulated update.
+    /// The types that former releases took, and whose events are left out of the states on purpose. A key with any other
+    /// type that this release has dropped is refused.
     fn retired(&self) -> Vec<EventType> {
         Vec::new()
     }
@@ -190,21 +195,28 @@ pub trait Service: Clone + Send + Sync + 'static {
     /// Which types the service knows and folds, and on which keys.
     #[doc(hidden)]
     fn known_types(&self) -> KnownTypes {
-        KnownTypes::of(self, self.types())
+        KnownTypes::of(self, if size_of::<Self::State>() == 0 { Vec::new() } else { self.types() })
     }
 
-    /// Where in the log the service begins when it registers for the first time.
+    /// Where in the log the service begins when it registers for the first time. From the beginning, its calls for old events
+    /// are held until an operator decides.
     fn start(&self) -> Start {
         Start::Beginning
     }
 
-    /// Whether the bus retries the keys that failures of its handlers have parked, so that an outage ends by itself. By
-    /// default they wait for `dacapo retry`.
+    /// Whether it has chosen its start, so that no such call is held.
+    #[doc(hidden)]
+    fn is_start_stated(&self) -> bool {
+        self.start() != Start::Beginning
+    }
+
+    /// Whether the bus retries the keys that failures of its handlers have parked, so that an outage ends by itself, as it
+    /// does by default. Otherwise they wait for `dacapo retry`.
     ///
     /// The bus tries one of them from time to time, and all others when that works. So skip an event that must never be
     /// handled *before* you deploy a handler that can.
     fn retries_parked(&self) -> bool {
-        false
+        true
     }
 
     /// A number to raise when `apply` or `form` changes: the simulator does not compare states that were folded by
@@ -319,7 +331,7 @@ impl Checkpoint {
     }
 }
 
-/// Events of a request that the bus refused, all of them, because a key had a newer version than the request had read.
+/// Events of a request that the bus refused, all of them, because one of their keys had a newer version than the request had read.
 #[derive(Debug)]
 pub struct Inconsistent<'a> {
     /// The request.

@@ -15,7 +15,9 @@ interface Settings extends Partial<Record<"describe" | "rebuild" | "numbers" | "
   retry_parked?: boolean;
   retired?: string[];
   instance?: string;
-  start?: "now";
+  name?: string;
+  folds?: "Deposited"[];
+  start?: "beginning" | "now";
   versions?: "Made"[];
   port?: number;
   ca?: string;
@@ -45,6 +47,7 @@ interface Order {
   amount: number;
   needs?: string;
   unless?: string;
+  unless_by_service?: string;
   otherwise?: string;
   greet?: true;
   unguarded?: boolean;
@@ -96,7 +99,7 @@ const settings = parse(process.argv[2] ?? "") as Settings;
 const options = { ca: settings.ca && readFileSync(settings.ca), timeoutMs: ms(settings.timeout), numbers: settings.numbers && ("bigint" as const) };
 // Under `numbers` all amounts are of the type bigint, and adding a number to one throws.
 const zero = (settings.numbers ? 0n : 0) as number;
-const accounts = new Service<Account, Events>("accounts", () => ({ balance: zero, name: "" }), {
+const accounts = new Service<Account, Events>(settings.name ?? "accounts", () => ({ balance: zero, name: "" }), {
   ...options,
   instance: settings.instance,
   start: settings.start,
@@ -148,12 +151,13 @@ async function wait(gate: string, how: string | undefined, signal: AbortSignal):
 
 async function carryOut(order: Order, step: SchedulingStep<Account, Events>): Promise<void> {
   if (order.detached) return void carryOut({ ...order, detached: false }, step);
-  const [{ balance, name }, { amount }] = [await (order.unguarded ? accounts : step).state(order.account), order];
+  const [{ balance, name }, { amount }] = [await (order.unguarded ? accounts.stateUnguarded(order.account) : step.state(order.account)), order];
   if (order.counts) return step.emit("Stated", "statements", { events: (await accounts.read(order.account)).events.length });
   if (order.renews === "events") await accounts.read(order.account);
   if (order.renews) return step.schedule("Echo", order.account, { balance }, { afterMs: 86_400_000 });
   if (order.needs && !(await step.state(order.needs)).balance) throw new Error("not yet");
-  const isAllowed = !order.unless || !(await step.state(order.unless)).balance;
+  const other = order.unless_by_service ? await accounts.state(order.unless_by_service) : order.unless && (await step.state(order.unless));
+  const isAllowed = !other || !other.balance;
   if (order.pause) {
     say({ pauses: order.pause });
     await sleep(order.pause * 1000);
@@ -171,7 +175,7 @@ async function carryOut(order: Order, step: SchedulingStep<Account, Events>): Pr
 }
 
 accounts
-  .fold(["Deposited", "Withdrawn", "Paid"], ({ balance, name }, event) => {
+  .fold(["Deposited", "Withdrawn", "Paid", ...(settings.folds ?? [])], ({ balance, name }, event) => {
     const { type, key, data: { amount = zero } } = event;
     if (settings.says_folds) say({ folds: key, event });
     return { balance: type === "Withdrawn" ? balance - amount : balance + amount, name };

@@ -115,6 +115,8 @@ pub use dacapo_service;
 pub use engine::{Branch, Engine};
 pub use engines::Engines;
 pub use fault::{Family, Fault, Harm, Trigger};
+#[doc(hidden)]
+pub use outside::key_lifetime_missing;
 pub use plan::{Plan, PlanError, Settings};
 pub use profile::Profile;
 pub use rehearsal::Rehearsal;

@@ -8,7 +8,6 @@ mod backlog;
 mod clock_jumps;
 mod failed_calls;
 mod log;
-mod old_events;
 mod pauses;
 mod read_models;
 mod sightings;
@@ -21,7 +20,9 @@ use std::{collections::BTreeSet, fmt, time::Duration};
 use dacapo_core::{
     EventType, InstanceName, Key, Position, ServiceName, WallTime,
     bus::InstanceStatus,
+    call::OLD_CALL_HELD,
     limits::PAGE_EVENTS_MAX,
+    notice::old_call_advice,
     store::{LaneRecord, LookUp, Reader, ServiceRecord, StoreError, service_key},
     why::{self, LaneFacts, OpenCall, ServiceFacts, WaitingEvent, Why},
 };
@@ -31,7 +32,6 @@ use self::{backlog::Backlog, log::run_now};
 pub use self::{
     clock_jumps::ClockJump,
     failed_calls::FailedCalls,
-    old_events::OldEvents,
     pauses::Pause,
     read_models::StaleReadModel,
     timers::{FailedTick, FailedTimer, WaitingTimer},
@@ -107,9 +107,9 @@ pub struct ServiceOverview {
     pub oldest: Option<WaitingEvent>,
     /// Why the oldest event waits. `None` offline.
     pub why: Option<Why>,
-    /// Set if the service makes calls, and takes events from before it first registered.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub old_events: Option<OldEvents>,
+    /// It makes the calls of another service.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_courier: bool,
     /// The most conflicts that one open delivery has had. 0 offline.
     #[serde(default)]
     pub conflicts_in_a_row: u32,
@@ -120,7 +120,8 @@ pub struct ServiceOverview {
     /// Whether the bus automatically retries keys that were parked by failures. `false` offline.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub retries_parked: bool,
-    /// How many calls have paused and have no response. 0 offline.
+    /// How many calls have paused and have no response. For a service that is no courier: how many keys its instances refuse.
+    /// 0 offline.
     pub calls_paused: usize,
     /// At most a page of calls, one per key. A bus lists those that were tried, an offline overview those that wait.
     pub calls: Vec<OpenCall>,
@@ -226,7 +227,7 @@ impl Overview {
         self.stale_read_models.retain(|model| model.service == *service);
     }
 
-    /// Adds the parts that the metrics do not need: the next timers, unknown calls, old events and untaken types.
+    /// Adds the parts that the metrics do not need: the next timers, unknown calls and untaken types.
     pub(crate) async fn with_next_timers(
         mut self,
         log: &mut Log<'_>,
@@ -238,7 +239,6 @@ impl Overview {
         for (courier, _) in self.services.iter_mut().zip(facts).filter(|(_, facts)| facts.is_courier()) {
             courier.read_unknown_calls(log, self.time).await?;
         }
-        old_events::add(&mut self, log, facts).await?;
         let types = self.waiting_timers().map(|timer| &timer.event_type);
         self.untaken_types = types.filter(|it| untaken::taken_after(facts, it).is_none()).cloned().collect();
         Ok(self)
@@ -289,10 +289,20 @@ impl Overview {
 }
 
 impl ServiceOverview {
+    /// What becomes of its parked keys, or what to decide about them.
+    pub fn advice_on_parked(&self) -> Option<String> {
+        if self.parked.iter().any(|parked| parked.reason.starts_with(OLD_CALL_HELD)) {
+            return Some(format!("{}.", old_call_advice(self.name.as_str())));
+        }
+        let is_probed = self.keys_parked > 0 && self.retries_parked;
+        is_probed.then(|| "The bus retries by itself the keys that failures have parked.".to_owned())
+    }
+
     fn new(mut facts: ServiceFacts, backlog: Backlog, sightings: &Sightings) -> Self {
-        let failed_calls = if facts.is_courier() { sightings.failed_calls_of(&facts.name) } else { Vec::new() };
+        let is_courier = facts.is_courier();
+        let failed_calls = if is_courier { sightings.failed_calls_of(&facts.name) } else { Vec::new() };
         let is_offline = facts.instances.is_none();
-        if is_offline && facts.is_courier() {
+        if is_offline && is_courier {
             let first = backlog.since.iter().take(PAGE_EVENTS_MAX);
             facts.calls = first.map(|(key, since)| OpenCall::requested(key.clone(), *since)).collect();
         }
@@ -311,7 +321,7 @@ impl ServiceOverview {
             capped: backlog.capped,
             oldest: backlog.oldest,
             why: None,
-            old_events: None,
+            is_courier,
             keys_parked: facts.parked_count,
             parked,
             retries_parked: facts.retries_parked,

@@ -16,7 +16,7 @@ State = dict[str, Any]
 service: Service[State] = Service("orders", dict)
 # Another installation may not know this option.
 options: dict[str, Any] = {"keep_connections": True} if "KEEP_CONNECTIONS" in os.environ else {}
-service.outside("provider", os.environ["PROVIDER"], **options)
+service.outside("provider", os.environ["PROVIDER"], key_lifetime=86400, **options)
 
 
 @service.fold("Stocked", "Reserved")

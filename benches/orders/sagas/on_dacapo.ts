@@ -18,7 +18,7 @@ interface State {
 type Step = SchedulingStep<State>;
 
 const service = new Service<State>("orders", () => ({}))
-  .outside("provider", process.env.PROVIDER ?? "", { keepConnections: "KEEP_CONNECTIONS" in process.env })
+  .outside("provider", process.env.PROVIDER ?? "", { keyLifetimeMs: 86_400_000, keepConnections: "KEEP_CONNECTIONS" in process.env })
   .fold(["Stocked", "Reserved"], (item, { data }) => ({ n: (item.n ?? 0) + (data as { n: number }).n }))
   .fold(["Placed", "Paid", "Confirmed", "Cancelled"], (order, { type, data }) => ({ ...order, ...(data as State), [type]: true }));
 

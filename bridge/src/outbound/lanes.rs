@@ -169,7 +169,7 @@ impl Lanes {
     /// Restarts the deadlines of open deliveries. Only the first delivery of a lane has one.
     pub(super) fn extend_deadlines(&mut self) {
         for lane in self.open.values() {
-            self.frames.push(Extend { position: lane[0].event.position, token: lane[0].token }.into());
+            self.frames.push(Extend::new(lane[0].event.position, lane[0].token).into());
         }
     }
 

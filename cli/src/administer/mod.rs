@@ -11,6 +11,7 @@ use dacapo_core::{
     EventType, Key, NameError, Position, ServiceName,
     bookkeeping::CALL_REQUESTED,
     bus::{TypeStatus, TypesEdit, TypesStatus},
+    call::OLD_CALL_HELD,
     store::Query,
 };
 use dacapo_service::{Client, ClientError, Method};
@@ -82,8 +83,11 @@ pub(crate) struct SkipArguments {
     #[command(flatten)]
     target: TargetArguments,
     /// The parked keys, or the keys of calls
-    #[arg(value_name = "KEY", value_parser = parse_key, required = true)]
+    #[arg(value_name = "KEY", value_parser = parse_key, required_unless_present = "old_events")]
     keys: Vec<Key>,
+    /// Skip all old events that are held, since the service would make calls for them or repeat a former service
+    #[arg(long, conflicts_with_all = ["keys", "unreadable", "call"])]
+    old_events: bool,
     /// Skip the key's event at this position instead, which the service cannot read; the key need not be parked
     #[arg(long, value_name = "POSITION")]
     unreadable: Option<u64>,
@@ -149,6 +153,15 @@ pub(crate) fn retry(terminal: &Terminal, arguments: RetryArguments) -> anyhow::R
 /// Skips the first event of parked keys, or gives up calls.
 pub(crate) fn skip(terminal: &Terminal, arguments: &SkipArguments) -> anyhow::Result<Exit> {
     let bus = Target::new(&arguments.target)?;
+    if arguments.old_events {
+        let parked = bus.runtime.block_on(bus.client.parked_with_reasons(bus.service)).map_err(cli_error)?;
+        let held = parked.into_iter().filter(|(_, reason)| reason.starts_with(OLD_CALL_HELD));
+        let keys: Vec<Key> = held.map(|(key, _)| key).collect();
+        if keys.is_empty() {
+            terminal.line(format_args!("no key of {} is held for an old event", bus.service));
+        }
+        return bus.unpark(terminal, &keys, "skip", "goes on without acting for old events");
+    }
     let Some(unreadable) = arguments.unreadable else {
         if bus.is_courier()? {
             return bus.give_up_calls(terminal, &arguments.keys, arguments.call);

@@ -196,6 +196,10 @@ fn build_config(terminal: &Terminal, arguments: &SimArguments) -> anyhow::Result
     let subject = arguments.run.subject(terminal, arguments.scenario.as_deref(), arguments.bug.is_some())?;
     let subject = if arguments.share.partition.is_some() { subject.portable() } else { subject };
     let is_of_programs = subject.is_programs();
+    // Programs show their key lifetimes only with their calls.
+    if !is_of_programs && let Some(sentence) = dacapo_sim::key_lifetime_missing(&subject.scenario()?.services()) {
+        return Err(crate::exit::Usage::error(sentence));
+    }
     CampaignConfig {
         telling: stories::for_workers(arguments, &subject),
         engines: if is_of_programs { Engines::Event } else { arguments.engine.engines() },

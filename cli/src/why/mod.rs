@@ -1,6 +1,5 @@
 //! `dacapo why`: shows what is waiting, or why one lane makes no progress. It asks a running bus or, with less detail, a store.
 
-mod old_events;
 mod overview;
 
 use std::path::Path;

@@ -24,7 +24,6 @@ pub(super) fn print(terminal: &Terminal, overview: &Overview) {
     }
     for service in &overview.services {
         print_service(terminal, overview, service);
-        super::old_events::print(terminal, overview, service);
         print_keys(terminal, overview, service);
         print_unknown_calls(terminal, overview, service);
         print_failed_calls(terminal, overview, service);
@@ -76,24 +75,24 @@ pub(crate) fn print_parked(terminal: &Terminal, overview: &Overview, service: &S
 
 fn print_keys(terminal: &Terminal, overview: &Overview, service: &ServiceOverview) {
     print_parked(terminal, overview, service);
-    if service.keys_parked > 0 && service.retries_parked {
-        terminal.status("", "the bus retries by itself those that failures have parked (`retry_parked`)");
+    if let Some(advice) = service.advice_on_parked() {
+        terminal.status("", advice);
     }
     let mut calls = Groups::default();
     for call in &service.calls {
         calls.add(call.last_status.as_deref().unwrap_or("no response yet").to_owned(), &call.key, call.since);
     }
-    calls.print(terminal, overview, "calls");
+    calls.print(terminal, overview, if service.is_courier { "calls" } else { "held" });
     // A call that has had a response, and still waits, has paused. The list may hold only some of them.
     if service.calls_paused > service.calls.iter().filter(|call| call.last_status.is_some()).count() {
-        terminal.status("", format_args!("{} calls have paused in all", grouped(service.calls_paused as u64)));
+        terminal.status("", format_args!("{} keys have paused in all", grouped(service.calls_paused as u64)));
     }
 }
 
 fn print_unknown_calls(terminal: &Terminal, overview: &Overview, service: &ServiceOverview) {
     if service.call_may_outlive_key {
-        let warning = "many providers forget an idempotency key after a day, so a repeat of the oldest call may take effect \
-                       twice; set the external service's key_lifetime, or `dacapo skip` the call";
+        let warning = "the oldest call is not repeated safely without a key lifetime; set the external service's \
+                       key_lifetime, or `dacapo skip` the call";
         terminal.status("warning", warning);
     }
     let (mut unknown, mut listed) = (Groups::default(), BTreeSet::new());

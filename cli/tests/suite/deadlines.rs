@@ -64,11 +64,17 @@ end)"#;
 #[test]
 fn a_call_reaches_its_default_deadline() {
     let service = r#"
-bus:outside("cards")
+bus:outside("cards", { key_lifetime = 1e10 })
 bus:add_event_listener("Placed", function(_, key) bus:call("cards", key, { path = "/charges", answer = "Charged" }) end)
 bus:add_event_listener("Charged", function(_, key, _, it) bus:send(it.status and "Paid" or "Lost", key, false, nil, {}) end)"#;
     let workload = waiting("{ outside = 'cards' }") + "bus:outside('cards', function() return HTTP_OK, {} end)";
     assert_prints(&simulated(service, &workload, &CALM), 1, &["VIOLATED nothing_is_lost", "while cards waits"]);
+}
+
+#[test]
+fn a_campaign_needs_the_key_lifetimes() {
+    let found = simulated(r#"bus:outside("cards")"#, "bus:outside('cards', function() return HTTP_OK, {} end)", &CALM);
+    assert_prints(&found, 2, &["cards has no key lifetime", "key_lifetime = 86400"]);
 }
 
 #[test]

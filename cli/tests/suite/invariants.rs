@@ -6,7 +6,7 @@ use crate::support::{Scratch, code, run, stderr, stdout};
 
 /// Charges each order. Order 1 is shipped after a day, and order 2 is reminded for ever. Order 3 is forgotten.
 const SHOP: &str = r#"bus:register("shop")
-bus:outside("bank")
+bus:outside("bank", { key_lifetime = 1e10 })
 bus:add_route("/orders/{id}", POST, function(_, _, args)
   bus:send("Placed", "order-" .. args.id, true, nil, { cents = 5 })
   return 202

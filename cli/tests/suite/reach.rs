@@ -284,7 +284,7 @@ fn most_seeds_are_light_and_the_others_are_as_their_profile_says() {
 
 /// Makes three calls in a row, and takes an unknown effect of the last for a success.
 const CARELESS: &str = r#"bus:register("shop", { START })
-bus:outside("bank")
+bus:outside("bank", { key_lifetime = 1e10 })
 local function call(key, step) bus:call("bank", key, { path = "/" .. step, about = step, answer = "Answered" }) end
 bus:add_route("/orders/{id}", POST, function(_, _, args) bus:send("Placed", "order-" .. args.id, true, nil, {}) return 202 end)
 bus:add_event_listener("Placed", function(_, key) call(key, 1) end)

@@ -20,7 +20,7 @@ end)
 const CHARGES: &str = r#"
 import asyncio, dacapo
 service = dacapo.Service("shop", lambda: 0)
-service.outside("psp", "http://psp:8090/v1")
+service.outside("psp", "http://psp:8090/v1", key_lifetime=1e10)
 @service.on("Ordered")
 def charge(event, step):
     step.call("psp", event.key, "/charges", json=event.key, answer="Answered", deadline=0.3, timeout=0.3)

@@ -5,14 +5,16 @@ use std::collections::BTreeMap;
 use super::{
     Admin, AdminAnswer, Bus, ConnId, InstanceStatus, LaneStatus, Output, ServiceStatus,
     audit::add_actor,
-    calls::is_call_of,
+    calls::{is_call_of, makes_calls},
     deliver::Ending,
     existing::Existing,
     reads::Purpose,
+    replays::ReplayDecision,
     service::{Lane, Service},
 };
 use crate::{
     bookkeeping::UNREADABLE_SKIPPED,
+    call::OLD_CALL_HELD,
     limits::PAGE_EVENTS_MAX,
     marks::bus as marks,
     names::{InstanceName, Key, ServiceName, TokenName, Version},
@@ -139,6 +141,7 @@ impl Bus {
     ) {
         self.cancel_probe(name, key);
         let Some(service) = self.services.existing_mut(name) else { return };
+        let is_courier = makes_calls(service);
         // Another administrator may have been faster.
         let Some(lane) = service.lanes.get_mut(key).filter(|lane| lane.parked.is_some()) else {
             return self.respond(conn, not_parked(name, key));
@@ -146,8 +149,12 @@ impl Bus {
         let skip = !matches!(action, Unpark::Retry);
         let failures = lane.failures;
         let reason = lane.parked.take();
-        lane.failures = 0;
+        // A courier keeps the note of its attempt.
+        lane.failures = if is_courier { failures.min(1) } else { 0 };
         lane.disconnects = 0;
+        if reason.as_ref().is_some_and(|reason| reason.starts_with(OLD_CALL_HELD)) {
+            lane.replay_decision = Some(ReplayDecision { skips: skip, through: self.knowledge.position });
+        }
         let cause = first.as_ref().map(|first| (first.event.id.clone(), first.event.correlation.clone()));
         let position = first.as_ref().map(|first| first.event.position);
         let mut data = serde_json::json!({

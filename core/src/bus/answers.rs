@@ -10,6 +10,7 @@ use super::{
     batch::{Apart, Facts, Origin, Outcome},
     deliver::Ending,
     judge::Message,
+    replays::ReplayVerdict,
 };
 use crate::{
     event::Refusal,
@@ -63,6 +64,7 @@ impl Bus {
         facts: &Facts,
     ) {
         let Complete { position, token, .. } = *complete;
+        self.end_reservation(service, position);
         if let Some(produced) = self.knowledge.done(service, position).or(facts.completed.as_ref()) {
             let produced = produced.to_vec();
             self.mark(marks::COMPLETED_ALREADY);
@@ -94,11 +96,17 @@ impl Bus {
             self.finish_event(service, &key, position, ending);
             return self.send(conn, Completed { position, already: false, produced: Vec::new() });
         }
+        let handled = std::sync::Arc::clone(&first.event);
+        let ReplayVerdict::Judge(replayer) = self.judge_replay((service, &key), &instance, &complete.events, facts)
+        else {
+            return;
+        };
         let origin = Origin {
             service: Some(service),
-            cause: Some((first.event.id.clone(), first.event.correlation.clone())),
-            handled: Some(std::sync::Arc::clone(&first.event)),
+            cause: Some((handled.id.clone(), handled.correlation.clone())),
+            handled: Some(handled),
             is_bus: false,
+            replayer,
         };
         if self.config.planted.is(Bug::CompletionApart) && !complete.events.is_empty() {
             let ending = Ending { ended: Ended::Completed, instance: Some(instance), epoch, attempt, produced: &[] };
@@ -188,6 +196,7 @@ impl Bus {
         });
         open.conflict = Some(heads.clone());
         open.conflicts = open.conflicts.saturating_add(1);
+        let conflicts = open.conflicts;
         if stuck {
             self.mark(marks::CONFLICT_WITHOUT_PROGRESS);
             let reason = "its handler met the same conflict twice: it expects a version that the log does not have";
@@ -197,6 +206,7 @@ impl Bus {
             return;
         }
         self.mark(marks::CONFLICT);
+        self.reserve_guarded_keys(service, complete, conflicts);
         let deadline = self.now.monotonic + self.config.limits.delivery_deadline;
         self.arm_deadline(service, key, Some(deadline));
         self.send(conn, Conflict { position: complete.position, token: complete.token, heads });
@@ -224,6 +234,9 @@ impl Bus {
             return;
         }
         self.mark(marks::EXTENDED);
+        if extend.attempts {
+            self.note_attempt(&service, &key, extend.position);
+        }
         let deadline = self.now.monotonic + self.config.limits.delivery_deadline;
         self.arm_deadline(&service, &key, Some(deadline));
     }

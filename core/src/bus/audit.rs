@@ -49,7 +49,7 @@ impl Bus {
         if let Some(affected) = affected {
             self.add_affected_keys(&mut publish.events[0], affected);
         }
-        let origin = Origin { service: None, cause: None, handled: None, is_bus: true };
+        let origin = Origin { service: None, cause: None, handled: None, is_bus: true, replayer: None };
         let answer = match self.admit_batch(&publish.events, &publish.guards, publish.only.as_ref(), facts, &origin) {
             Outcome::Accepted(produced) | Outcome::Duplicate(produced) => match produced.first() {
                 Some(event) => AdminAnswer::Done(event.position),

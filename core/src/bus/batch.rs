@@ -10,7 +10,7 @@ use crate::{
     attributes::Attributes,
     bookkeeping::{GIVEN_UP_ID_PREFIX, derived_id},
     event::{Event, Expectation, Guard, NewEvent, Refusal},
-    limits::{BATCH_EVENTS_MAX, BATCH_GUARDS_MAX, DATA_BYTES_MAX, TYPES_PER_KEY_MAX},
+    limits::{BATCH_EVENTS_MAX, BATCH_GUARDS_MAX, DATA_BYTES_MAX, TOO_MANY_GUARDS_ADVICE, TYPES_PER_KEY_MAX},
     names::{CorrelationId, EventId, Key, ServiceName, Source, Version},
     planted::Bug,
     read_model,
@@ -27,7 +27,9 @@ pub(super) struct Facts {
     pub(super) ids: BTreeMap<EventId, Arc<Event>>,
     pub(super) heads: BTreeMap<Key, KeyHead>,
     pub(super) completed: Option<Arc<[Produced]>>,
-    pub(super) paired_calls: Option<Box<LookUpResults>>,
+    pub(super) looked_up: Option<Box<LookUpResults>>,
+    /// A service that is gone, and has done for the handled event what this completion does.
+    pub(super) former_service: Option<ServiceName>,
 }
 
 /// For the planted bug `completion-apart`: the events of a completion, held back for a later commit.
@@ -48,13 +50,16 @@ pub(super) struct Origin<'a> {
     pub(super) handled: Option<Arc<Event>>,
     /// Whether the sender is the bus itself, which may use reserved names.
     pub(super) is_bus: bool,
+    /// The service whose [replay](super::replays) the batch follows from.
+    pub(super) replayer: Option<String>,
 }
 
 impl Origin<'_> {
     /// The origin of an event that the bus writes because of `event`.
     pub(super) fn bus_caused_by(event: &Arc<Event>) -> Self {
         let cause = Some((event.id.clone(), event.correlation.clone()));
-        Self { service: None, cause, handled: Some(Arc::clone(event)), is_bus: true }
+        let replayer = event.attributes.get(super::replays::REPLAYED_BY).map(str::to_owned);
+        Self { service: None, cause, handled: Some(Arc::clone(event)), is_bus: true, replayer }
     }
 }
 
@@ -101,8 +106,9 @@ impl Bus {
             return refused(Refusal::EmptyBatch, "the batch has no event; send at least one");
         }
         if events.len() > BATCH_EVENTS_MAX || guards.len() > BATCH_GUARDS_MAX {
+            let advice = if events.len() > BATCH_EVENTS_MAX { "split it" } else { TOO_MANY_GUARDS_ADVICE };
             let message = format!(
-                "the batch has {} events and {} guards, the limits are {BATCH_EVENTS_MAX} and {BATCH_GUARDS_MAX}; split it",
+                "the batch has {} events and {} guards, the limits are {BATCH_EVENTS_MAX} and {BATCH_GUARDS_MAX}; {advice}",
                 events.len(),
                 guards.len()
             );
@@ -156,7 +162,7 @@ impl Bus {
                 );
                 return Outcome::Refused(Refusal::TooManyTypes, message);
             }
-            let attributes = match self.with_rerun_mark(event, origin) {
+            let attributes = match self.with_marks(event, origin) {
                 Ok(attributes) => attributes,
                 Err(message) => return Outcome::Refused(Refusal::DataTooLarge, message),
             };
@@ -415,7 +421,7 @@ impl Bus {
                 }
                 facts.heads.insert(event.key.clone(), self.head_of(&event.key, &Facts::default()));
             }
-            let origin = Origin { service: Some(&service), cause, handled: None, is_bus: false };
+            let origin = Origin { service: Some(&service), cause, handled: None, is_bus: false, replayer: None };
             self.admit_batch(&events, &[], None, &facts, &origin);
         }
     }

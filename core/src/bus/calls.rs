@@ -109,6 +109,7 @@ impl Bus {
         lane.call.untried_through = nack.is_untried().then_some(nack.token.attempt);
         if nack.is_untried() {
             self.mark_untried(name, nack.position);
+            self.erase_attempt(name, key);
         }
         if gives_back {
             return self.enqueue(name, key);
@@ -117,7 +118,13 @@ impl Bus {
         let reason = lane.pending.front().map(|first| crate::personal::redacted(&nack.reason, &first.event));
         lane.paused = reason.map(|reason| reason.chars().take(PAUSE_REASON_CHARS_MAX).collect());
         lane.disconnects = 0;
+        let owner = lane.owner.clone();
         self.start_backoff(name, key, pause);
+        // An instance that has not asked for pauses returns the lane, for another release.
+        let owner = owner.and_then(|owner| self.services.existing(name)?.instances.get(&owner));
+        if owner.is_some_and(|owner| !owner.pauses) {
+            self.disown(name, key);
+        }
     }
 
     /// Delivers all paused calls again. They are not in memory, and any may have lost its values by a forgetting.

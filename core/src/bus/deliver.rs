@@ -11,6 +11,7 @@ use super::{
     call_history::CallHistory,
     existing::{Existing, existing},
     line::Ticket,
+    replays::Registration,
     service::{Lane, OpenDelivery, Service, Window},
     suspects::Phase,
     timers::Timer,
@@ -121,8 +122,8 @@ impl Bus {
 
     /// Sends every delivery of a service that is ready and has credit.
     pub(super) fn deliver_ready(&mut self, name: &ServiceName) {
-        // A courier also waits until the previous bus's record of untried calls has been read.
-        if self.draining || self.services.existing(name).is_some_and(|it| it.is_paused || it.in_doubt.awaits_record) {
+        let awaits_read = |it: &Service| it.in_doubt.awaits_record || it.registration == Registration::Reading;
+        if self.draining || self.services.existing(name).is_some_and(|it| it.is_paused || awaits_read(it)) {
             return;
         }
         if self.config.planted.is(Bug::BackoffBlocksOthers)
@@ -235,13 +236,14 @@ impl Bus {
             lane.open.push_back(OpenDelivery { token, held_by, since, judging: false, conflict: None, conflicts: 0 });
             self.open_keys.insert((name.clone(), frame.event.position), key.clone());
             owner.open += 1;
+            let notes_attempts = owner.notes_attempts;
             if index == 0 && !self.config.planted.is(Bug::NoDeadline) {
                 self.arm_deadline(name, key, Some(deadline));
             }
             if is_redelivery {
                 self.mark(marks::REDELIVERED);
             }
-            let is_untried = self.mark_in_doubt(name, &frame.event);
+            let is_untried = self.mark_in_doubt(name, &frame.event, notes_attempts);
             let mut frame = self.without_forgotten(frame.into());
             // Any other instance would take a changed copy for the sign of another log.
             if let FromBus::Deliver(deliver) = &mut frame

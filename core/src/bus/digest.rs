@@ -15,6 +15,8 @@ use super::{
     knowledge::Knowledge,
     probes::ProbeSchedule,
     reads::OpenRead,
+    replays::Registration,
+    reservations::CONFLICTS_MIN,
     service::{Instance, Lane, LaneReading, Service},
     sessions::Conn,
 };
@@ -65,6 +67,7 @@ impl Bus {
             commit_wait,
             knowledge,
             inbox,
+            reservations,
             personal,
             key_timers,
             conns,
@@ -104,6 +107,12 @@ impl Bus {
             .hash(to);
         (personal.book.version(), &personal.deferred_reads).hash(to);
         moves.hash(to);
+        for (delivery, reservation) in &reservations.by_delivery {
+            (delivery, &reservation.keys, base.until(reservation.until)).hash(to);
+        }
+        for (service, until) in reservations.barred_until.iter().filter(|(_, until)| base.now < **until) {
+            (service, base.until(*until)).hash(to);
+        }
         key_timers.digest(base.sequence, to);
         outbox_digest(outbox, &base, to);
         gather_digest(group_commit, &base, to);
@@ -225,6 +234,8 @@ fn service_digest(service: &Service, base: &Base<'_>, to: &mut StableHasher) {
         name,
         types,
         last_change,
+        folded,
+        registration,
         widened_at,
         awaiting_type,
         head,
@@ -263,6 +274,9 @@ fn service_digest(service: &Service, base: &Base<'_>, to: &mut StableHasher) {
     )
         .hash(to);
     (last_change, widened_at, awaiting_type, is_paused, in_doubt).hash(to);
+    folded.as_ref().filter(|record| !record.folds.is_empty()).hash(to);
+    // An unread registration holds nothing for the instances that have come so far.
+    Some(registration).filter(|it| !matches!(it, Registration::Unread | Registration::HoldsNothing)).hash(to);
     let ProbeSchedule { next_at, changed_at, parking_count: _, has_success, sweep_from } = probing;
     next_at.map(|at| (base.until(at), base.now.since(*changed_at), has_success, base.until(*sweep_from))).hash(to);
     reading.as_ref().map(|(read, arriving)| (base.rank(*read), arriving)).hash(to);
@@ -284,6 +298,10 @@ fn service_digest(service: &Service, base: &Base<'_>, to: &mut StableHasher) {
             pauses: may_pause,
             is_courier,
             retries_parked,
+            notes_attempts,
+            has_states,
+            asks_for_old_calls,
+            joined_at: _, // A simulated bus has none.
             grace: grace_ends_at,
             ready_since,
             suspect,
@@ -301,7 +319,7 @@ fn service_digest(service: &Service, base: &Base<'_>, to: &mut StableHasher) {
             grace_ends_at.map(|at| base.until(at)),
         )
             .hash(to);
-        retries_parked.hash(to);
+        (retries_parked, notes_attempts, has_states, asks_for_old_calls).hash(to);
         (base.until(*ready_since + base.limits.backoff_first), suspect, types, queue.ranked_in(unowned)).hash(to);
     }
 }
@@ -322,18 +340,21 @@ fn lane_digest(lane: &Lane, base: &Base<'_>, to: &mut StableHasher) {
         call,
         parked,
         probe,
+        replay_decision,
         listed,
         spilled,
         reading,
         queued,
         awaited_type,
     } = lane;
-    (owner, epoch, next_version, attempts, failures, disconnects, awaited_type, paused).hash(to);
+    (owner, epoch, next_version, attempts, failures, disconnects, awaited_type, paused, replay_decision).hash(to);
     (parked, listed, spilled, queued, deadline.map(|at| base.until(at)), backoff.map(|at| base.until(at))).hash(to);
     // The bus decides nothing by how long a call has waited.
     (pending, open.len(), call.untried_through, parked.as_ref().map(|_| probe)).hash(to);
     for open in open {
         (open.token, open.held_by.map(|sequence| base.ahead(sequence)), open.judging, &open.conflict).hash(to);
+        // Fewer conflicts lead to no reservation yet.
+        (open.conflicts + 2).saturating_sub(CONFLICTS_MIN).hash(to);
     }
     reading.is_some().hash(to);
     if let Some(LaneReading { id, arriving, overflowed }) = reading {

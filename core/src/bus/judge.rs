@@ -3,6 +3,7 @@
 //! Judging a message needs facts: whether its ids are in the log, the heads of its keys, and whether it was completed before.
 //! These are looked up for all waiting messages together, one look-up at a time. Then the messages are judged strictly first
 //! come, first served. That is stricter than needed (per connection and per key would do), but simple to reason about.
+//! Only a [reservation](super::reservations) lets a completion overtake.
 //!
 //! Order of judgement: already completed → fenced → known ids → guards → expectations.
 
@@ -73,7 +74,7 @@ pub(super) enum Message {
 }
 
 impl Message {
-    fn batch(&self) -> (&[NewEvent], &[Guard]) {
+    pub(super) fn batch(&self) -> (&[NewEvent], &[Guard]) {
         match self {
             Self::Publish { publish, .. } | Self::Audit { publish, .. } => (&publish.events, &publish.guards),
             Self::Complete { complete, .. } => (&complete.events, &complete.guards),
@@ -90,7 +91,8 @@ impl Inbox {
 
     /// The last durable commit when the oldest waiting message arrived.
     pub(super) fn oldest_sequence(&self) -> Option<u64> {
-        self.waiting.front().map(|waiting| waiting.durable_at_arrival)
+        // A reservation may have put one newer message in front of it.
+        self.waiting.iter().take(2).map(|waiting| waiting.durable_at_arrival).min()
     }
 
     /// Whether a publish fits. Beyond the limits, a reserve takes one publish from each connection that has none waiting,
@@ -210,7 +212,7 @@ impl Bus {
             overtaken |= waiting.durable_at_arrival < durable;
             waiting.look_up = None;
             let facts = &mut waiting.facts;
-            if let Some(learnt) = &mut facts.paired_calls {
+            if let Some(learnt) = &mut facts.looked_up {
                 learnt.fill_from(found);
             }
             if let Message::Complete { service, complete, .. } = &waiting.message
@@ -241,7 +243,11 @@ impl Bus {
         // Nothing is judged while the book of personal fields is read, or while the store is asked whether it keeps timers.
         let knows_enough = self.personal.deferred_reads.is_none() && !self.key_timers.awaits_store();
         while knows_enough && self.group_commit.commit.events.len() < self.config.limits.commit_events_max {
+            if !self.obey_reservations() {
+                break;
+            }
             self.pair_next_calls();
+            self.find_former_service();
             let Some(QueuedMessage { conn, message, facts, .. }) = self.inbox.pop_ready() else { break };
             any = true;
             match message {
@@ -267,7 +273,7 @@ impl Bus {
     }
 
     fn judge_publish(&mut self, conn: ConnId, speaker: Option<&ServiceName>, publish: &Publish, facts: &Facts) {
-        let origin = Origin { service: speaker, cause: None, handled: None, is_bus: false };
+        let origin = Origin { service: speaker, cause: None, handled: None, is_bus: false, replayer: None };
         let receipts = match self.admit_batch(&publish.events, &publish.guards, publish.only.as_ref(), facts, &origin) {
             Outcome::Accepted(produced) => {
                 let accepted =

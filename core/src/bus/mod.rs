@@ -18,14 +18,17 @@
 //!
 //! The other modules:
 //! * Clients: `sessions` tracks connections and instances, `reads` reads and replays the log, `admin` serves operators.
-//! * Types: `types` changes what a service takes, `takers` moves lanes between releases, `moves` swaps one type for another.
-//! * Failures: `suspects` finds events that crash instances, `probes` retries parked lanes, `pauses` pauses a service.
+//! * Types: `types` changes what a service takes, `takers` moves lanes between releases, `moves` swaps one type for another,
+//!   `folds` records what releases fold.
+//! * Failures: `suspects` finds events that crash instances, `probes` retries parked lanes, `pauses` pauses a service,
+//!   `reservations` ends a run of conflicts.
 //! * Calls: `calls` pauses them and gives them up, `call_history` tells couriers how long one has waited, `untried_calls`
-//!   hands that to the next bus, and `paired_calls` and `reruns` find calls that repeat others.
+//!   and `attempts` tell the next bus which were tried, and `paired_calls`, `reruns` and `replays` find calls that repeat others.
 //! * `key_timers` fires timers, and `knowledge` caches a bounded part of the store.
 
 mod admin;
 mod answers;
+mod attempts;
 mod audit;
 mod batch;
 mod call_history;
@@ -36,6 +39,7 @@ mod digest;
 mod early;
 mod existing;
 mod feed;
+mod folds;
 mod forgetting;
 mod group_commit;
 mod invariants;
@@ -50,7 +54,9 @@ mod paired_calls;
 mod pauses;
 mod probes;
 mod reads;
+mod replays;
 mod reruns;
+mod reservations;
 mod service;
 mod sessions;
 mod suspects;
@@ -113,6 +119,13 @@ pub struct Config {
     pub record: bool,
 }
 
+impl Config {
+    /// Only simulations ask for records.
+    fn is_simulated(&self) -> bool {
+        self.record
+    }
+}
+
 /// The state machine of the bus. The module's documentation describes how to drive it.
 #[derive(Debug, Clone)]
 pub struct Bus {
@@ -135,6 +148,7 @@ pub struct Bus {
     commit_wait: Option<CommitWait>,
     knowledge: Knowledge,
     inbox: Inbox,
+    reservations: reservations::Reservations,
     personal: forgetting::Personal,
     key_timers: KeyTimers,
     conns: BTreeMap<ConnId, Conn>,
@@ -188,6 +202,7 @@ impl Bus {
             commit_wait: None,
             knowledge: Knowledge::new(recovered.position),
             inbox: Inbox::default(),
+            reservations: reservations::Reservations::default(),
             personal: forgetting::Personal::default(),
             key_timers: KeyTimers::new(recovered.has_timers),
             conns: BTreeMap::new(),
@@ -318,6 +333,7 @@ impl Bus {
                         state.grace = None;
                     }
                     self.remove_instance(&service, &instance, "it did not reconnect within the grace period");
+                    self.update_notes_record(&service);
                 }
                 Timer::Deadline(service, key) => self.deadline_passed(&service, &key),
                 Timer::Backoff(service, key) => self.backoff_passed(&service, &key),
@@ -326,6 +342,8 @@ impl Bus {
                 Timer::Suspects(service) => {
                     self.dirty_services.insert(service);
                 }
+                // The messages that have waited for it are judged after this input.
+                Timer::Reservation => {}
                 Timer::CheckTerm => {
                     let next = self.now.monotonic + self.config.limits.heartbeat_deadline / 3;
                     self.timers.arm(next, Timer::CheckTerm);
@@ -421,7 +439,7 @@ impl Bus {
         self.stop(&format!("a commit failed: {error}"));
     }
 
-    /// A damaged event fails only the client's request that read it, and the bus can start without the two records below.
+    /// A damaged event fails only the client's request that read it, and the bus can start without the records below.
     /// Any other failure stops the bus.
     fn handle_read_failed(&mut self, id: u64, error: &StoreError) {
         let purpose = self.reads.get(&id).map(|read| read.purpose.clone());
@@ -436,6 +454,14 @@ impl Bus {
             Some(reads::Purpose::UntriedCalls(name)) if damaged => {
                 self.reads.remove(&id);
                 return self.on_untried_calls_read(&name, None);
+            }
+            Some(reads::Purpose::Registration(name)) if damaged => {
+                self.reads.remove(&id);
+                return self.on_registration_read(&name, None);
+            }
+            Some(reads::Purpose::FoldRecord { conn, hello }) if damaged => {
+                self.reads.remove(&id);
+                return self.on_fold_record_read(conn, *hello, None);
             }
             _ => return self.stop(&format!("a read failed: {error}")),
         };

@@ -62,7 +62,7 @@ impl Bus {
         else {
             return;
         };
-        let (results, next_look_up) = (facts.paired_calls.get_or_insert_default(), &mut self.inbox.next_look_up);
+        let (results, next_look_up) = (facts.looked_up.get_or_insert_default(), &mut self.inbox.next_look_up);
         let mut search = Search { knowledge: &self.knowledge, results, next_look_up, needs_look_up: false };
         // The calls that the service made for the other versions, each with its *subject*: its key, apart from the version.
         let mut earlier_calls = Vec::new();
@@ -106,11 +106,11 @@ fn may_disagree(one: &str, other: &str) -> bool {
 }
 
 /// One pass through the cache and the look-up results. Its result is complete only if it has requested nothing more.
-struct Search<'a> {
-    knowledge: &'a Knowledge,
-    results: &'a mut LookUpResults,
-    next_look_up: &'a mut LookUp,
-    needs_look_up: bool,
+pub(super) struct Search<'a> {
+    pub(super) knowledge: &'a Knowledge,
+    pub(super) results: &'a mut LookUpResults,
+    pub(super) next_look_up: &'a mut LookUp,
+    pub(super) needs_look_up: bool,
 }
 
 impl Search<'_> {
@@ -121,7 +121,7 @@ impl Search<'_> {
         emitted.filter(|event| event.attributes.get(FACT) == handled.attributes.get(FACT)).collect()
     }
 
-    fn produced(&mut self, service: &ServiceName, position: Position) -> Vec<Arc<Event>> {
+    pub(super) fn produced(&mut self, service: &ServiceName, position: Position) -> Vec<Arc<Event>> {
         let completion = (service.clone(), position);
         let produced = if let Some(produced) = self.knowledge.done(service, position) {
             produced.to_vec()

@@ -1,4 +1,4 @@
-//! Retries parked lanes automatically, if an instance of their service has asked for that.
+//! Retries parked lanes automatically, if an instance of their service has asked for that. The libraries do so by default.
 //!
 //! * A *probe* delivers the first event of a parked lane once. The lane stays parked meanwhile, so it keeps its error and its
 //!   alert, and can be retried or skipped. A probe that fails writes nothing.
@@ -8,6 +8,8 @@
 //! * An ordinary success also leads to a sweep, since lanes that always fail would keep the others waiting for their turn.
 //!   The next such sweep waits for a gap, and for longer if there were many lanes.
 //! * Only failures of a handler are probed. A lane that was parked because of crashes, or by a move, waits for a person.
+//! * So does one that was parked before its service first asked for probes: its operator may count on that. `$ProbesBegun`
+//!   records that those lanes have been told apart.
 
 use std::{cmp::Reverse, time::Duration};
 
@@ -27,6 +29,8 @@ use crate::{
 
 /// The name that is recorded as the administrator in the `$Retried` of a probe.
 pub(crate) const PROBED_BY: &str = "$probe";
+
+const PROBES_BEGUN: &str = "$ProbesBegun";
 
 /// The gap is the time since the last change, divided by this.
 const GAP_DIVISOR: u32 = 10;
@@ -84,6 +88,10 @@ impl Service {
         lane.may_be_probed(limits) && self.retries_parked()
     }
 
+    fn has_begun_probes(&self) -> bool {
+        self.head.by_type.iter().any(|(event_type, _)| event_type.as_str() == PROBES_BEGUN)
+    }
+
     fn takes_probes(&self) -> bool {
         !self.is_paused && self.instances.values().any(|instance| instance.retries_parked && instance.is_available())
     }
@@ -102,9 +110,29 @@ impl Bus {
         lane.probe = Probe { parking_number: service.probing.parking_count, ..Probe::default() };
         let is_probed = lane.may_be_probed(&self.config.limits) && service.retries_parked();
         if is_probed {
+            if !service.has_begun_probes() {
+                self.append_system_event(name, PROBES_BEGUN, None, &serde_json::json!({ "service": name }));
+            }
             self.probe_soon(name);
         }
         is_probed
+    }
+
+    /// Called when an instance asks for probes. If no lane has been probed yet, those that are parked now never will be.
+    pub(super) fn exempt_earlier_parkings(&mut self, name: &ServiceName) {
+        let Some(service) = self.services.existing(name).filter(|service| !service.has_begun_probes()) else { return };
+        let parked = service.lanes.sorted_where(|_, lane| lane.may_be_probed(&self.config.limits));
+        let keys: Vec<Key> = parked.into_iter().map(|(key, _)| key.clone()).collect();
+        if keys.is_empty() {
+            return;
+        }
+        for key in &keys {
+            if let Some(lane) = self.lane_mut(name, key) {
+                lane.failures = 0;
+            }
+            self.list_lane(name, key);
+        }
+        self.append_system_event(name, PROBES_BEGUN, None, &serde_json::json!({ "service": name }));
     }
 
     /// Records a change that may let a service's parked lanes succeed, and so shortens the gap to the next probe.

@@ -17,7 +17,7 @@ use crate::{
     names::{EventType, Key, Position, ServiceName, TokenName},
     planted::Bug,
     store::{Commit, Page, Read as StoreRead, Taken, UnhandledEvent},
-    wire::{ErrorCode, Events, Head, Read, ReadWhat, Rebuild, Rebuilt},
+    wire::{ErrorCode, Events, Head, Hello, Read, ReadWhat, Rebuild, Rebuilt},
 };
 
 /// What an open read is for.
@@ -49,6 +49,10 @@ pub(super) enum Purpose {
     TimerSupport,
     /// The timers that are due.
     Timers,
+    /// A service's registration, when its first instance connects.
+    Registration(ServiceName),
+    /// The folded types of a service, for which this `hello` waits.
+    FoldRecord { conn: ConnId, hello: Box<Hello> },
 }
 
 #[derive(Debug, Clone)]
@@ -111,6 +115,8 @@ impl Bus {
             Purpose::Service(name) => self.on_service_read(&name, id, page),
             Purpose::LastChange(name) => self.on_last_change_read(&name, Some(page)),
             Purpose::UntriedCalls(name) => self.on_untried_calls_read(&name, Some(&page)),
+            Purpose::Registration(name) => self.on_registration_read(&name, Some(&page)),
+            Purpose::FoldRecord { conn, hello } => self.on_fold_record_read(conn, *hello, Some(&page)),
             Purpose::Moves(name) => self.on_moves_read(&name, page),
             Purpose::MoveCheck(name) => self.on_check_read(&name, page),
             Purpose::Lane(name, key) => self.on_lane_read(&name, &key, id, page),

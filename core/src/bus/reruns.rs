@@ -31,26 +31,35 @@ const RESTORE_TERM_MIN: Term = Term(1_000_000_000_000);
 const OWN_KEYS_REPEAT: &str = "dacapoownkeysrepeat";
 
 impl Bus {
-    /// The attributes of a new event, with the mark if it needs one; or why it cannot be stored.
-    pub(super) fn with_rerun_mark(&self, event: &NewEvent, origin: &Origin<'_>) -> Result<Attributes, String> {
-        let own = &event.attributes;
-        if own.get(REPEATS).is_some() {
-            return Ok(own.clone());
+    /// The attributes of a new event, with this mark and that of a [replay](super::replays) if it needs them; or why it cannot
+    /// be stored.
+    pub(super) fn with_marks(&self, event: &NewEvent, origin: &Origin<'_>) -> Result<Attributes, String> {
+        let mut marked = Some(event.attributes.clone());
+        if let Some(time) = earliest_time_in_lost_log(self.term, origin)
+            && event.attributes.get(REPEATS).is_none()
+        {
+            marked = with_time(&event.attributes, mark_name(event, origin), time);
         }
-        let Some(time) = earliest_time_in_lost_log(self.term, origin) else { return Ok(own.clone()) };
-        with_time(own, mark_name(event, origin), time).ok_or_else(|| {
+        if let Some(replayer) = &origin.replayer {
+            marked = marked.and_then(|attributes| with_mark(&attributes, super::replays::REPLAYED_BY, replayer));
+        }
+        marked.ok_or_else(|| {
             format!(
-                "{} may repeat an event that a restore has lost, and its attributes have no room for the mark that \
-                 keeps calls from taking effect twice; put some of them into the data",
+                "{} may repeat an earlier event, and its attributes have no room for the mark that keeps calls from taking \
+                 effect twice; put some of them into the data",
                 event.id
             )
         })
     }
 }
 
-/// Adds the time as the attribute `name`, and drops the baggage if that makes room. `None` if there is still no room.
 pub(super) fn with_time(attributes: &Attributes, name: &str, time: WallTime) -> Option<Attributes> {
-    let add_to = |attributes: Attributes| attributes.with(name, &time.0.to_string()).ok();
+    with_mark(attributes, name, &time.0.to_string())
+}
+
+/// Adds an attribute, and drops the baggage if that makes room. `None` if there is still no room.
+fn with_mark(attributes: &Attributes, name: &str, value: &str) -> Option<Attributes> {
+    let add_to = |attributes: Attributes| attributes.with(name, value).ok();
     add_to(attributes.clone()).or_else(|| add_to(attributes.set(BAGGAGE, None)))
 }
 

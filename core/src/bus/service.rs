@@ -20,12 +20,14 @@ use super::{
     moves::MoveVerdict,
     numbered::NumberedMap,
     probes::{Probe, ProbeSchedule},
+    replays::{Registration, ReplayDecision},
     takers::WaitingLanes,
     types::LastChange,
     untried_calls::CallsInDoubt,
 };
 use crate::{
     event::Event,
+    folds::FoldRecord,
     limits::{Limits, UNATTENDED_PENDING_MAX},
     names::{EventType, InstanceName, Key, Position, ServiceName, Version},
     sizes::SizesTold,
@@ -43,6 +45,9 @@ pub(super) struct Service {
     pub(super) types: Vec<Taken>,
     /// None while it is read from the store.
     pub(super) last_change: Option<LastChange>,
+    /// What its releases have folded; see [`folds`](super::folds). None until it is read from the store.
+    pub(super) folded: Option<FoldRecord>,
+    pub(super) registration: Registration,
     /// Where a `hello` last added types. Up to here, the `previous` of an event in memory may not know of them.
     pub(super) widened_at: Position,
     /// Lanes that wait for an instance that takes their first event, by its type; see [`takers`](super::takers).
@@ -90,6 +95,8 @@ impl Service {
             name: record.name,
             types: record.types,
             last_change: Some(LastChange::default()),
+            folded: None,
+            registration: Registration::Unread,
             widened_at: Position::ZERO,
             awaiting_type: BTreeMap::new(),
             is_paused: crate::pause::of_head(&head).is_some(),
@@ -243,6 +250,14 @@ pub(super) struct Instance {
     pub(super) is_courier: bool,
     /// It has asked for [probes](super::probes).
     pub(super) retries_parked: bool,
+    /// It [notes](super::attempts) the attempts of its calls.
+    pub(super) notes_attempts: bool,
+    /// It has named types that it [folds](super::folds).
+    pub(super) has_states: bool,
+    /// It has stated that it starts at the beginning, so its calls for [old events](super::replays) are meant.
+    pub(super) asks_for_old_calls: bool,
+    /// Where the log ended at its `hello`, unless the bus is simulated.
+    pub(super) joined_at: Position,
     /// When its grace ends, if it is away.
     pub(super) grace: Option<Timestamp>,
     /// When it last became ready.
@@ -304,7 +319,7 @@ pub(super) struct OpenDelivery {
     pub(super) judging: bool,
     /// The heads that the last conflict reported.
     pub(super) conflict: Option<Vec<Head>>,
-    /// How many of its completions have met a conflict. This is only for diagnostics.
+    /// How many of its completions have met a conflict.
     pub(super) conflicts: u32,
 }
 
@@ -322,7 +337,7 @@ pub(super) struct Lane {
     pub(super) next_version: Version,
     /// Delivery counts of events that are no longer in memory. It has no more entries than may be open at once.
     pub(super) attempts: BTreeMap<Version, u32>,
-    /// The failures of the first event that is not done.
+    /// The failures of the first event that is not done. A [noted attempt](super::attempts) of a call is one.
     pub(super) failures: u32,
     /// How often in a row the owner disconnected while the first event that is not done was open.
     pub(super) disconnects: u32,
@@ -332,6 +347,7 @@ pub(super) struct Lane {
     pub(super) call: CallHistory,
     pub(super) parked: Option<String>,
     pub(super) probe: Probe,
+    pub(super) replay_decision: Option<ReplayDecision>,
     /// It is on the store's list of lanes that are behind.
     pub(super) listed: bool,
     /// Some of its events at or before the service's `loaded` are only in the log, not in memory.

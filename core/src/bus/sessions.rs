@@ -5,10 +5,12 @@ use super::{
     deliver::WithdrawalReason,
     existing::Existing,
     line::Line,
+    replays::Registration,
     service::{Instance, Service, sort_and_dedup},
     timers::Timer,
 };
 use crate::{
+    folds::FoldRecord,
     limits::TYPES_PER_SERVICE_MAX,
     marks::bus as marks,
     names::{InstanceName, Key, Position, ServiceName},
@@ -114,24 +116,94 @@ impl Bus {
         let capabilities = hello.capabilities;
         state.capabilities = capabilities;
         match self.apply_types(conn, &hello) {
-            Ok(true) if capabilities.list_types => self.log_types(&hello),
             Ok(true) => {}
-            Ok(false) => return, // The `hello` waits for a move.
+            Ok(false) => return, // The `hello` waits for a read or a move.
             Err((code, message, help)) => {
                 self.send_error(conn, code, &message, &help, None);
                 return self.close(conn, "the hello was refused");
             }
         }
-        let Hello { service: name, instance: instance_name, incarnation, credit, types, .. } = hello;
+        let asks_for_old_calls = hello.is_start_stated && hello.start == Start::Beginning;
+        let joined_at = if self.config.is_simulated() { Position::ZERO } else { self.knowledge.position };
+        let Hello { service: name, instance: instance_name, incarnation, credit, types, folds, .. } = hello;
         let credit = credit.min(self.config.limits.credit_max);
         self.last_session += 1;
         let session = self.last_session;
-        let Some(service) = self.services.existing_mut(&name) else { return };
-        let known = service.instances.get(&instance_name).map(|known| (known.incarnation, known.conn, known.grace));
+        let folded = self.services.existing(&name).and_then(|service| service.folded_beyond(&folds));
+        self.attach_instance(&name, &instance_name, incarnation, conn, session, credit);
+        if let Some(instance) =
+            self.services.existing_mut(&name).and_then(|service| service.instances.existing_mut(&instance_name))
+        {
+            instance.types = sort_and_dedup(types);
+            instance.pauses = capabilities.pauses;
+            instance.is_courier = capabilities.courier;
+            instance.retries_parked = capabilities.retry_parked;
+            instance.notes_attempts = capabilities.notes_attempts;
+            instance.has_states = !folds.is_empty();
+            instance.asks_for_old_calls = asks_for_old_calls;
+            instance.joined_at = joined_at;
+        }
+        if !asks_for_old_calls {
+            self.read_registration(&name);
+        }
+        if capabilities.retry_parked {
+            self.exempt_earlier_parkings(&name);
+        }
+        self.update_notes_record(&name);
+        if let Some(state) = self.conns.existing_mut(&conn) {
+            state.instance = Some((name, instance_name));
+        }
+        let limits = &self.config.limits;
+        let welcome = Welcome {
+            term: self.term,
+            session,
+            position: self.knowledge.position,
+            heartbeat_deadline_ms: limits.heartbeat_deadline.as_millis() as u64,
+            delivery_deadline_ms: limits.delivery_deadline.as_millis() as u64,
+            credit,
+            folded,
+        };
+        self.send(conn, welcome);
+        if capabilities.pauses {
+            self.grant_pauses(conn);
+        }
+        self.send_book_notice(conn);
+    }
+
+    /// Makes the service take the types of a `hello`. Returns false while the `hello` waits for a read or a move.
+    fn apply_types(&mut self, conn: ConnId, hello: &Hello) -> Result<bool, (ErrorCode, String, String)> {
+        let moves = super::moves::requested(hello)?;
+        if self.awaits_fold_record(conn, hello) {
+            return Ok(false);
+        }
+        let extended = self.extended_fold_record(hello)?;
+        self.admit_instance(hello).map_err(|(code, message, help)| (code, message, help.to_owned()))?;
+        if self.awaits_move(conn, hello, &moves)? {
+            return Ok(false);
+        }
+        self.add_new_types(hello)?;
+        if let Some(record) = extended {
+            self.write_fold_record(&hello.service, record);
+        }
+        Ok(true)
+    }
+
+    /// Puts an instance on its connection, in place of any that had its name.
+    fn attach_instance(
+        &mut self,
+        name: &ServiceName,
+        instance_name: &InstanceName,
+        incarnation: u64,
+        conn: ConnId,
+        session: u64,
+        credit: u32,
+    ) {
+        let Some(service) = self.services.existing_mut(name) else { return };
+        let known = service.instances.get(instance_name).map(|known| (known.incarnation, known.conn, known.grace));
         match known {
             // The same process has reconnected: within its grace, or while its old connection still seems open.
             Some((old, old_conn, grace)) if old == incarnation => {
-                if let Some(instance) = service.instances.existing_mut(&instance_name) {
+                if let Some(instance) = service.instances.existing_mut(instance_name) {
                     instance.conn = Some(conn);
                     instance.session = session;
                     instance.ready = false;
@@ -149,56 +221,21 @@ impl Bus {
                     self.send_error(old_conn, ErrorCode::Superseded, message, help, None);
                     self.close(old_conn, "superseded");
                     let data = serde_json::json!({ "instance": instance_name, "incarnation": incarnation, "session": session });
-                    self.append_system_event(&name, "$Fenced", None, &data);
+                    self.append_system_event(name, "$Fenced", None, &data);
                 }
                 // The old session's tokens are void, so its open deliveries are repeated under the new one.
-                for key in self.lanes_of(&name, &instance_name) {
-                    self.withdraw(&name, &key, WithdrawalReason::Disconnected);
-                    self.enqueue(&name, &key);
+                for key in self.lanes_of(name, instance_name) {
+                    self.withdraw(name, &key, WithdrawalReason::Disconnected);
+                    self.enqueue(name, &key);
                 }
             }
             Some(_) => {
                 // The old incarnation is disconnected, or this `hello` would have been refused. So it has ended.
-                self.remove_instance(&name, &instance_name, "another incarnation has replaced it");
-                self.add_instance(&name, &instance_name, incarnation, conn, session, credit);
+                self.remove_instance(name, instance_name, "another incarnation has replaced it");
+                self.add_instance(name, instance_name, incarnation, conn, session, credit);
             }
-            None => self.add_instance(&name, &instance_name, incarnation, conn, session, credit),
+            None => self.add_instance(name, instance_name, incarnation, conn, session, credit),
         }
-        if let Some(instance) =
-            self.services.existing_mut(&name).and_then(|service| service.instances.existing_mut(&instance_name))
-        {
-            instance.types = sort_and_dedup(types);
-            instance.pauses = capabilities.pauses;
-            instance.is_courier = capabilities.courier;
-            instance.retries_parked = capabilities.retry_parked;
-        }
-        if let Some(state) = self.conns.existing_mut(&conn) {
-            state.instance = Some((name, instance_name));
-        }
-        let limits = &self.config.limits;
-        let welcome = Welcome {
-            term: self.term,
-            session,
-            position: self.knowledge.position,
-            heartbeat_deadline_ms: limits.heartbeat_deadline.as_millis() as u64,
-            delivery_deadline_ms: limits.delivery_deadline.as_millis() as u64,
-            credit,
-        };
-        self.send(conn, welcome);
-        if capabilities.pauses {
-            self.grant_pauses(conn);
-        }
-        self.send_book_notice(conn);
-    }
-
-    /// Makes the service take the types of a `hello`. Returns false while the `hello` waits for a move.
-    fn apply_types(&mut self, conn: ConnId, hello: &Hello) -> Result<bool, (ErrorCode, String, String)> {
-        let moves = super::moves::requested(hello)?;
-        self.admit_instance(hello).map_err(|(code, message, help)| (code, message, help.to_owned()))?;
-        if self.awaits_move(conn, hello, &moves)? {
-            return Ok(false);
-        }
-        self.add_new_types(hello).map(|()| true)
     }
 
     fn add_instance(
@@ -222,6 +259,10 @@ impl Bus {
             pauses: false,
             is_courier: false,
             retries_parked: false,
+            notes_attempts: false,
+            has_states: false,
+            asks_for_old_calls: false,
+            joined_at: Position::ZERO,
             grace: None,
             ready_since: Timestamp::ZERO,
             suspect: None,
@@ -253,7 +294,7 @@ impl Bus {
                     format!("there are {} services, the limit is {}", self.services.len(), limits.services_max);
                 return Err((ErrorCode::LimitReached, message, "raise services_max"));
             }
-            self.register_service(name, types, hello.start);
+            self.register_service(hello, types);
             return Ok(());
         };
         if let Some(previous) = service.instances.get(&hello.instance) {
@@ -272,17 +313,29 @@ impl Bus {
         Ok(())
     }
 
-    fn register_service(&mut self, name: &ServiceName, types: Vec<crate::names::EventType>, start: Start) {
+    fn register_service(&mut self, hello: &Hello, types: Vec<crate::names::EventType>) {
+        let Hello { service: name, start, folds, .. } = hello;
         let since = match start {
             Start::Beginning => Position::ZERO,
             Start::Now => self.knowledge.position,
         };
         let types: Vec<Taken> = types.into_iter().map(|event_type| Taken { event_type, since }).collect();
         let record = ServiceRecord { name: name.clone(), types, frontier: since.min(self.knowledge.durable) };
-        self.services.insert(name.clone(), Service::new(record.clone(), KeyHead::default()));
+        let mut service = Service::new(record.clone(), KeyHead::default());
+        service.folded = Some(FoldRecord { folds: folds.clone(), ..FoldRecord::default() });
+        let mut data = serde_json::json!({ "service": name, "start": start });
+        if !folds.is_empty() {
+            data["folds"] = serde_json::json!(folds);
+        }
+        service.registration = Registration::HoldsNothing;
+        if !hello.is_start_stated && !self.config.is_simulated() {
+            service.registration =
+                Registration::Holds { position: self.knowledge.position.next(), time: self.now.wall };
+            data["holds_old_calls"] = true.into();
+        }
+        self.services.insert(name.clone(), service);
         self.group_commit.commit.services.push(record);
         self.mark(marks::SERVICE_REGISTERED);
-        let data = serde_json::json!({ "service": name, "start": start });
         self.append_system_event(name, "$ServiceRegistered", None, &data);
         self.pause_if_restore_suspected(name);
         self.schedule_untried_record(name);
@@ -311,6 +364,7 @@ impl Bus {
                 self.mark(marks::IDLE_LANES_MOVED);
             }
             self.probe_soon(&name);
+            self.offer_returned_lanes(&name);
         }
         self.dirty_services.insert(name);
     }
@@ -365,6 +419,7 @@ impl Bus {
             "instance": instance_name, "incarnation": removed.incarnation, "lanes": lanes.len(), "reason": reason,
         });
         self.append_system_event(name, "$OwnerLeft", None, &data);
+        self.offer_returned_lanes(name);
         self.dirty_services.insert(name.clone());
     }
 
@@ -372,6 +427,7 @@ impl Bus {
         if let Some((service, instance)) = self.instance_on(conn) {
             self.return_calls(&service, &instance);
             self.remove_instance(&service, &instance, "it sent `bye`");
+            self.update_notes_record(&service);
             if let Some(state) = self.conns.existing_mut(&conn) {
                 state.instance = None;
             }

@@ -3,10 +3,12 @@
 //! A lane whose next event is not for its owner keeps its order. It waits until its open deliveries have ended, and then
 //! moves to an instance that takes the type. While there is none, its events wait in the log, like those of a parked
 //! lane: in memory they would fill the service's window, and hold the other lanes up.
+//!
+//! An instance *returns* a lane, by a pause, if its release lacks a type that the key's state needs. Any instance may get it next.
 
 use std::collections::VecDeque;
 
-use super::{Bus, existing::Existing, service::Service};
+use super::{Bus, calls::makes_calls, existing::Existing, service::Service};
 use crate::names::{EventType, InstanceName, Key, ServiceName};
 
 /// The lanes that wait for an instance that takes one type, the longest waiting first.
@@ -37,6 +39,18 @@ impl Bus {
         for event_type in types {
             self.assign_to_takers(name, &event_type);
             self.spill_waiting_lanes(name, &event_type);
+        }
+    }
+
+    /// Ends the pauses of the lanes that were returned, since the service's instances have changed.
+    pub(super) fn offer_returned_lanes(&mut self, name: &ServiceName) {
+        let Some(service) = self.services.existing(name).filter(|service| !makes_calls(service)) else { return };
+        let returned = service
+            .lanes
+            .sorted_where(|_, lane| lane.paused.is_some() && lane.backoff.is_some() && lane.owner.is_none());
+        for key in returned.into_iter().map(|(key, _)| key.clone()).collect::<Vec<_>>() {
+            self.cancel_backoff(name, &key);
+            self.enqueue(name, &key);
         }
     }
 

@@ -24,6 +24,8 @@ pub(super) enum Timer {
     CheckTerm,
     /// A parked lane of the service may be tried.
     Probe(ServiceName),
+    /// A reservation of keys may have lapsed.
+    Reservation,
 }
 
 #[derive(Debug, Clone, Default)]

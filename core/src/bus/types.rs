@@ -110,21 +110,6 @@ impl Bus {
         Ok(())
     }
 
-    /// Lists a service's types in the log, so that a release which only takes fewer can learn what it has dropped. A
-    /// registration does not list them, and every change does.
-    pub(super) fn log_types(&mut self, hello: &Hello) {
-        let Some(service) = self.services.existing(&hello.service) else { return };
-        let is_listed = service.head.by_type.iter().any(|(event_type, _)| event_type.as_str() == TYPES_CHANGED);
-        if is_listed || service.types.iter().all(|taken| hello.types.contains(&taken.event_type)) {
-            return;
-        }
-        let data = serde_json::json!({
-            "service": hello.service, "types": service.type_names(), "start": Start::Now, "given_up": [],
-            "added": [], "instance": hello.instance,
-        });
-        self.append_system_event(&hello.service, TYPES_CHANGED, None, &data);
-    }
-
     pub(super) fn types_status(&self, name: &ServiceName) -> AdminAnswer {
         let Some(service) = self.services.get(name) else { return no_such_service(name) };
         let Some(last) = &service.last_change else { return recovering_error() };
@@ -221,6 +206,7 @@ impl Bus {
             self.cancel_backoff(name, key);
         }
         let Some(service) = self.services.existing_mut(name) else { return };
+        let is_courier = super::calls::makes_calls(service);
         service.types = types;
         // Lanes that the store lists as behind stay, without their events. The others come again when the log is read.
         service.lanes.retain(|lane| lane.listed);
@@ -232,8 +218,8 @@ impl Bus {
                 (false, Some(first)) => first.event.version,
                 (false, None) => lane.next_version,
             };
-            // Another event may be the first now, and it has not failed.
-            let failures = if parked.is_some() { lane.failures } else { 0 };
+            // Another event may be the first now, and it has not failed. A courier keeps the note of its attempt.
+            let failures = if parked.is_some() || is_courier { lane.failures } else { 0 };
             **lane = Lane { next_version, failures, parked, listed: true, spilled: true, ..Lane::default() };
             records.push(lane.to_record(name, key));
         }

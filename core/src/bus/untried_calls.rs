@@ -1,6 +1,6 @@
 //! Lets the next bus know which calls were never tried, by a [record](crate::untried) in the log.
 //!
-//! * A call is in doubt from its delivery on, until its courier gives it back as untried.
+//! * A call is in doubt from its delivery or its [noted attempt](super::attempts) on, until its courier gives it back as untried.
 //! * A bus that shuts down asks its couriers to give back the calls that they have not begun.
 //! * The record is written when deliveries stop, and again with the next commit after a call was given back.
 //! * A bus that starts delivers no call before it has read its courier's record.
@@ -9,6 +9,7 @@ use std::collections::BTreeSet;
 
 use super::{
     Bus,
+    attempts::NotesRecord,
     calls::{is_call_of, makes_calls},
     existing::Existing,
     reads::Purpose,
@@ -26,11 +27,12 @@ use crate::{
 #[derive(Debug, Clone, Default, Hash)]
 pub(super) struct CallsInDoubt {
     /// All calls up to here are in doubt. `None` stands for the end of the log when this bus started.
-    through: Option<Position>,
+    pub(super) through: Option<Position>,
     /// The later calls that are in doubt.
-    later: BTreeSet<Position>,
+    pub(super) later: BTreeSet<Position>,
     /// Whether the record of the previous bus is still being read.
     pub(super) awaits_record: bool,
+    pub(super) notes: NotesRecord,
 }
 
 impl CallsInDoubt {
@@ -66,9 +68,13 @@ impl Bus {
         };
         let Some(service) = self.services.existing_mut(name) else { return };
         service.in_doubt = match record {
-            Some(record) => CallsInDoubt { through: Some(record.after), later: record.except, awaits_record: false },
+            Some(record) => {
+                let notes = if record.rests_on_notes { NotesRecord::Inherited } else { NotesRecord::None };
+                CallsInDoubt { through: Some(record.after), later: record.except, awaits_record: false, notes }
+            }
             None => CallsInDoubt::default(),
         };
+        self.update_notes_record(name);
         self.schedule_untried_record(name);
         self.dirty_services.insert(name.clone());
     }
@@ -89,15 +95,22 @@ impl Bus {
         self.schedule_untried_record(name);
     }
 
-    /// Marks a call as in doubt when it is delivered. Returns whether it was untried before; false for other events.
-    pub(super) fn mark_in_doubt(&mut self, name: &ServiceName, event: &Event) -> bool {
+    /// Marks a call as in doubt when it is delivered, unless its receiver notes attempts. Returns whether it was untried before;
+    /// false for other events.
+    pub(super) fn mark_in_doubt(&mut self, name: &ServiceName, event: &Event, receiver_notes_attempts: bool) -> bool {
         if !is_call_of(&event.event_type, name) {
             return false;
         }
-        let Some(Service { in_doubt, .. }) = self.services.existing_mut(name) else { return false };
+        let Some(Service { in_doubt, lanes, .. }) = self.services.existing_mut(name) else { return false };
         let is_in_doubt_from_start = event.position <= in_doubt.through.unwrap_or(self.position_at_start);
-        // `insert` returns false if an earlier delivery has put the call in doubt.
-        !is_in_doubt_from_start && in_doubt.later.insert(event.position)
+        if is_in_doubt_from_start || in_doubt.later.contains(&event.position) {
+            return false;
+        }
+        let has_noted_attempt = lanes.existing(&event.key).is_some_and(|lane| lane.failures > 0);
+        if has_noted_attempt || !receiver_notes_attempts {
+            in_doubt.later.insert(event.position);
+        }
+        !has_noted_attempt
     }
 
     /// Schedules a courier's record of untried calls, if deliveries to it have stopped.

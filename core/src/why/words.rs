@@ -5,6 +5,7 @@ use std::time::Duration;
 use super::{Cause, Ground, LaneFacts, Live, OpenCall, OpenFacts, Outlook, SuspectFacts, Why, service::is_call_of};
 use crate::{
     bus::{InstanceStatus, TypesStatus},
+    call::OLD_CALL_HELD,
     duration,
     names::Version,
 };
@@ -42,6 +43,11 @@ pub fn explain_call(mut why: Why, facts: &LaneFacts, ground: &Ground, call: &Ope
     let Some(first) = ground.waiting.first() else { return why };
     let pause_ms = facts.live.as_ref().and_then(|live| live.backoff_ms).filter(|_| why.cause == Cause::BackingOff);
     match (&call.last_status, pause_ms) {
+        (Some(reason), _) if !is_call_of(service, &first.event_type) => {
+            let sentence = format!("An instance has given the event of the lane {key} of {service} back: {reason}.");
+            let help = "The event comes again after a pause, and as soon as another instance is ready.".to_owned();
+            why = build_why(facts, ground, (Cause::BackingOff, sentence, help));
+        }
         (Some(status), Some(left_ms)) => {
             let sentence = format!(
                 "The lane {key} of {service} pauses: the last attempt of its call ended with {status}. The next one is in {}. \
@@ -69,9 +75,6 @@ pub fn explain_outlook(mut why: Why, facts: &LaneFacts, ground: &Ground, outlook
             "The bus retries the parked keys of {service} by itself, one at a time{next}. When one works, it tries all others. \
              `dacapo retry` does so now, and `dacapo skip` passes the event over for ever."
         );
-    } else if why.cause == Cause::Parked && facts.failures > 0 && !outlook.retries_parked {
-        why.help +=
-            " If the service's code sets `retry_parked`, the bus retries keys that failures have parked by itself.";
     }
     let is_open = facts.live.as_ref().is_some_and(|live| live.open.is_some());
     if !outlook.is_paused || ground.waiting.is_empty() {
@@ -137,6 +140,10 @@ fn diagnose(facts: &LaneFacts, ground: &Ground) -> (Cause, String, String) {
     if ground.head.version == Version::ZERO {
         let why = format!("The key {key} has no event, so {service} has nothing to do on it.");
         return (Cause::NoEvents, why, "Check the key's spelling: GET /v1/keys lists all of them.".to_owned());
+    }
+    if let Some(reason) = facts.parked.as_ref().filter(|reason| reason.starts_with(OLD_CALL_HELD)) {
+        let why = format!("The lane {key} of {service} is parked, since {reason}.");
+        return (Cause::Parked, why, format!("{}.", crate::notice::old_call_advice(service.as_str())));
     }
     if let Some(reason) = &facts.parked {
         let because = match facts.failures {

@@ -10,8 +10,9 @@ const TO_BUS: &[(&str, &str)] = &[
     ("hello", r#""service":"s","instance":"i","incarnation":1,"types":["A"],"start":"beginning","credit":2"#),
     (
         "hello",
-        r#""service":"s","instance":"i","incarnation":1,"types":["A","$A instead of B"],"start":"now","credit":2,"early":true,"pauses":true,"courier":true,"retry_parked":true,"list_types":true"#,
+        r#""service":"s","instance":"i","incarnation":1,"types":["A","$A instead of B"],"start":"now","credit":2,"early":true,"pauses":true,"courier":true,"retry_parked":true,"notes_attempts":true"#,
     ),
+    ("hello", r#""service":"s","instance":"i","incarnation":1,"types":["A"],"folds":{"":["A"]},"credit":2"#),
     ("ready", ""),
     ("publish", r#""request":7,"events":[<new>]"#),
     (
@@ -26,6 +27,7 @@ const TO_BUS: &[(&str, &str)] = &[
     ("nack", r#""position":17,"token":<token>,"reason":"r""#),
     ("nack", r#""position":17,"token":<token>,"reason":"r","pause_ms":400,"untried":true"#),
     ("extend", r#""position":17,"token":<token>"#),
+    ("extend", r#""position":17,"token":<token>,"attempts":true"#),
     ("read", r#""request":3,"what":{"key":{"key":"k","after":2,"types":["T"]}}"#),
     ("read", r#""request":3,"what":{"keys":{"after":"k"}}"#),
     ("rebuild", r#""request":5,"after":0,"types":["T"],"follow":true,"credit":4"#),

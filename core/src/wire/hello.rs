@@ -5,12 +5,13 @@ use serde::{Deserialize, Serialize};
 use super::Start;
 use crate::{
     access::Secret,
+    folds::Folds,
     names::{EventType, InstanceName, ServiceName},
     streams::Instead,
 };
 
 /// Introduces an instance. The first frame of its connection; a connection that only publishes sends none.
-#[derive(Debug, Clone, PartialEq, Hash, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(from = "WireHello", into = "WireHello")]
 pub struct Hello {
     /// The service that it is an instance of.
@@ -23,8 +24,12 @@ pub struct Hello {
     pub types: Vec<EventType>,
     /// Which of them it takes instead of other types.
     pub moves: Vec<Instead>,
+    /// Which types it folds into its states.
+    pub folds: Folds,
     /// Counts only when the service is registered by this hello.
     pub start: Start,
+    /// Whether the service has chosen that start. Otherwise it is the beginning, and calls for old events are held.
+    pub is_start_stated: bool,
     /// How many deliveries may be open at once.
     pub credit: u32,
     /// A bearer token, where the bus demands one.
@@ -48,7 +53,9 @@ impl Hello {
             incarnation,
             types,
             moves: Vec::new(),
+            folds: Folds::default(),
             start: Start::Beginning,
+            is_start_stated: true,
             credit,
             bearer: None,
             capabilities: Capabilities::default(),
@@ -70,8 +77,8 @@ pub struct Capabilities {
     pub courier: bool,
     /// The bus retries the service's parked keys by itself.
     pub retry_parked: bool,
-    /// The bus writes a `$TypesChanged` if the service has types that this `hello` lacks, and the log does not list them yet.
-    pub list_types: bool,
+    /// The courier [says](super::Extend::attempts) when it attempts a call, so a delivery alone leaves the call untried.
+    pub notes_attempts: bool,
 }
 
 /// A `hello` as it is on the wire, where each move is an entry of `types`. The capabilities are not flattened, since
@@ -84,8 +91,10 @@ struct WireHello {
     instance: InstanceName,
     incarnation: u64,
     types: Vec<EventType>,
-    #[serde(default)]
-    start: Start,
+    #[serde(default, skip_serializing_if = "Folds::is_empty")]
+    folds: Folds,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    start: Option<Start>,
     credit: u32,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     bearer: Option<Secret>,
@@ -98,38 +107,52 @@ struct WireHello {
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     retry_parked: bool,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    list_types: bool,
+    notes_attempts: bool,
 }
 
 impl From<WireHello> for Hello {
     fn from(wire: WireHello) -> Self {
-        let WireHello { service, instance, incarnation, mut types, start, credit, bearer, .. } = wire;
-        let WireHello { early, pauses, courier, retry_parked, list_types, .. } = wire;
-        let capabilities = Capabilities { early, pauses, courier, retry_parked, list_types };
+        let WireHello { service, instance, incarnation, mut types, folds, start, credit, bearer, .. } = wire;
+        let (start, is_start_stated) = (start.unwrap_or_default(), start.is_some());
+        let WireHello { early, pauses, courier, retry_parked, notes_attempts, .. } = wire;
+        let capabilities = Capabilities { early, pauses, courier, retry_parked, notes_attempts };
         let moves = types.iter().filter_map(Instead::from_entry).collect();
         types.retain(|entry| Instead::from_entry(entry).is_none());
-        Self { service, instance, incarnation, types, moves, start, credit, bearer, capabilities }
+        Self {
+            service,
+            instance,
+            incarnation,
+            types,
+            moves,
+            folds,
+            start,
+            is_start_stated,
+            credit,
+            bearer,
+            capabilities,
+        }
     }
 }
 
 impl From<Hello> for WireHello {
     fn from(hello: Hello) -> Self {
-        let Hello { service, instance, incarnation, mut types, moves, start, credit, bearer, capabilities } = hello;
-        let Capabilities { early, pauses, courier, retry_parked, list_types } = capabilities;
+        let Hello { service, instance, incarnation, mut types, moves, folds, credit, bearer, capabilities, .. } = hello;
+        let Capabilities { early, pauses, courier, retry_parked, notes_attempts } = capabilities;
         types.extend(moves.iter().map(Instead::entry));
         Self {
             service,
             instance,
             incarnation,
             types,
-            start,
+            folds,
+            start: hello.is_start_stated.then_some(hello.start),
             credit,
             bearer,
             early,
             pauses,
             courier,
             retry_parked,
-            list_types,
+            notes_attempts,
         }
     }
 }
@@ -160,7 +183,7 @@ mod tests {
             ("pauses", Capabilities { pauses: true, ..none }),
             ("courier", Capabilities { courier: true, ..none }),
             ("retry_parked", Capabilities { retry_parked: true, ..none }),
-            ("list_types", Capabilities { list_types: true, ..none }),
+            ("notes_attempts", Capabilities { notes_attempts: true, ..none }),
         ] {
             assert_wire_form(&Hello { capabilities, ..plain() }, &PLAIN.replace('}', &format!(r#","{field}":true}}"#)));
         }

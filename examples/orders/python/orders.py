@@ -33,7 +33,7 @@ def credentials() -> dict[str, str]:
     return {header[1]: header[2]}
 
 
-service = Service("orders", Order, retry_parked=True)
+service = Service("orders", Order)
 service.outside("payments", PAYMENTS, headers=credentials, key_lifetime=24 * 3600)
 service.personal("OrderPlaced", ["name"], about="customer")
 service.form("OrderPlaced")(Placed.of)

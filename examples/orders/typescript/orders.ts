@@ -25,7 +25,7 @@ async function credentials(): Promise<Record<string, string>> {
   return { [name]: value };
 }
 
-export const service = new Service<Order, Events>("orders", () => ({ status: "unknown", pence: 0 }), { retryParked: true })
+export const service = new Service<Order, Events>("orders", () => ({ status: "unknown", pence: 0 }))
   .outside("payments", PAYMENTS, { headersFrom: credentials, keyLifetimeMs: 24 * 3_600_000 })
   .personal("OrderPlaced", ["name"], { about: "customer" })
   .form("OrderPlaced", placedOf)

@@ -20,7 +20,7 @@ WAIT = float(os.environ.get("WAIT_SECONDS", "5"))
 ENDINGS = {"done": "Paid", "refused": "Cancelled", "unknown": "NeedsReview"}
 STATUSES = {"Placed": 202, "Paid": 201, "Cancelled": 402, "NeedsReview": 202}
 
-service = Service("checkout", lambda: "new", retry_parked=True)
+service = Service("checkout", lambda: "new")
 service.outside("payments", os.environ["PAYMENTS"], key_lifetime=86400)
 
 

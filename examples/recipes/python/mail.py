@@ -11,7 +11,7 @@ CREDENTIALS = {"Authorization": f"Bearer {os.environ['MAIL_TOKEN']}"}
 ENDINGS = {"done": "MailSent", "refused": "MailRefused", "unknown": "MailInDoubt"}
 
 # It joins a log whose users have been welcomed already. In a new application, leave the start out.
-service = Service("mails", lambda: None, start="now", retry_parked=True, health_at=f"127.0.0.1:{os.environ.get('PORT', '8080')}")
+service = Service("mails", lambda: None, start="now", health_at=f"127.0.0.1:{os.environ.get('PORT', '8080')}")
 service.personal("Registered", ["email"])
 service.outside("relay", RELAY, headers=CREDENTIALS, key_lifetime=0)
 

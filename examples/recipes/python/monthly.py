@@ -39,7 +39,7 @@ def schedule(step: Step[Subscriber], key: str, plan: Plan, after: date) -> None:
     step.schedule("MonthDue", key, day, at=datetime.combine(day, time(9), ZoneInfo(plan.zone)))
 
 
-service = Service("billing", Subscriber, retry_parked=True)
+service = Service("billing", Subscriber)
 
 
 @service.fold("Subscribed", "Billed", "Unsubscribed")

@@ -21,7 +21,7 @@ interface Events {
   NeedsReview: null;
 }
 
-const service = new Service<string, Events>("checkout", () => "new", { retryParked: true });
+const service = new Service<string, Events>("checkout", () => "new");
 service.outside("payments", PAYMENTS, { keyLifetimeMs: 86_400_000 });
 service.fold(["Placed", "Paid", "Cancelled", "NeedsReview"], (_, event) => event.type);
 

@@ -17,7 +17,7 @@ interface Events {
 }
 
 // It joins a log whose users have been welcomed already. In a new application, leave the start out.
-const service = new Service<null, Events>("mails", () => null, { start: "now", retryParked: true, healthAt: `127.0.0.1:${PORT}` });
+const service = new Service<null, Events>("mails", () => null, { start: "now", healthAt: `127.0.0.1:${PORT}` });
 service.personal("Registered", ["email"]);
 service.outside("relay", RELAY, { headers: CREDENTIALS, keyLifetimeMs: 0 });
 

@@ -47,7 +47,7 @@ function schedule(step: SchedulingStep<Subscriber, Events>, key: string, plan: P
   step.schedule("MonthDue", key, day, { at: atNine(day, plan.zone) });
 }
 
-const service = new Service<Subscriber, Events>("billing", () => ({ plan: null, lastBill: "" }), { retryParked: true });
+const service = new Service<Subscriber, Events>("billing", () => ({ plan: null, lastBill: "" }));
 service.fold("Subscribed", (subscriber, { data }) => ({ ...subscriber, plan: data }));
 service.fold("Billed", (subscriber, { data }) => ({ ...subscriber, lastBill: data }));
 service.fold("Unsubscribed", (subscriber) => ({ ...subscriber, plan: null }));

@@ -31,7 +31,7 @@ pub(super) fn show(context: &PageContext<'_>, overview: &Overview) -> Markup {
         td.what {
             @if let Some(pause) = &service.paused { div { "Paused " (pause) ", " (duration::show(overview.age(pause.since))) " ago." } }
             @if let Some(oldest) = &service.oldest { (oldest.event_type) " of " (parts::key(context, &oldest.key)) " at " (parts::position(context, oldest.position)) }
-            @if service.keys_parked > 0 && service.retries_parked { div.faint { "The bus retries by itself the keys that failures have parked." } }
+            @if let Some(advice) = service.advice_on_parked() { div.faint { (advice) } }
         }
     } } };
     let calls = html! { @for service in &overview.services { @for call in service.calls.iter().take(ROWS_MAX) { tr {
@@ -46,7 +46,7 @@ pub(super) fn show(context: &PageContext<'_>, overview: &Overview) -> Markup {
     html! {
         @if overview.services.is_empty() { p.empty { "No service is registered." } }
         (table(&["Service", "Instances", "Backlog", "Age", "Oldest event"], &services))
-        (closed(true, "The oldest open calls", &table(&["Made by", "Key", "Age", "Last status", "Next attempt"], &calls)))
+        (closed(true, "The oldest open calls and held keys", &table(&["Service", "Key", "Age", "Last status", "Next attempt"], &calls)))
         (closed(true, "The next timers", &table(&["Timer", "Set by", "Key", "Fires"], &timers)))
         @if overview.timers_held { p { "No timer fires on this fork." } }
     }

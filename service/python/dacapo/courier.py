@@ -20,12 +20,13 @@ from .broken_bodies import BrokenBodies
 from .bus_clock import BusClock, is_from_old_bus
 from .call_keys import PLACE
 from .calls import Outcome
+from .client import BEYOND_ALL_VERSIONS
 from .definition import Definition
 from .doubt import BusPast, Doubt, is_final
 from .errors import BusError, Lost, Refused, log
 from .events import Event, Frame, Mark
 from .instance import Instance, Options
-from .key_lifetime import AGE_TO_WARN, KEY_FORGOTTEN, Histories
+from .key_lifetime import FOR_EVER, KEY_FORGOTTEN, LIFETIME_MISSING, Histories
 from .lanes import Delivery, Pause
 from .outside import Outside, Reply
 from .pace import Pace
@@ -64,7 +65,6 @@ class _Progress:
     earlier: list[float] | None = None
     """The times of the calls that it repeats, by the bus's clock. None unless they were read."""
     has_delayed_response: bool = False
-    has_warned: bool = False
 
     def left(self, limit_ms: float) -> float:
         """The seconds until a limit that counts from the commit."""
@@ -102,6 +102,11 @@ class Courier(Instance[None]):
         self._bus_past, self._recall = BusPast(), Recall()
         self._bus_clock, self._histories, self._answered = BusClock(), Histories(self.page), Answered(self)
 
+    def connect(self) -> None:
+        if self._outside.key_lifetime is None:
+            log.warning(key_lifetime.line_to_add(self._outside.name))
+        super().connect()
+
     async def stop(self) -> None:
         self._recall.leave()
         try:
@@ -111,7 +116,8 @@ class Courier(Instance[None]):
                 self._attempts.popitem()[1].cancel()
 
     def _hello(self) -> Frame:
-        return super()._hello() | {"pauses": True, "courier": True}
+        notes = {"notes_attempts": True} if self._outside.key_lifetime == 0 else {}
+        return super()._hello() | {"pauses": True, "courier": True} | notes
 
     async def _greet(self) -> None:
         replacements = self.replacements
@@ -220,7 +226,7 @@ class Courier(Instance[None]):
         return has_turn
 
     async def _read_earlier_calls(self, event: Event, progress: _Progress) -> None:
-        if self._outside.key_lifetime is None or progress.earlier is not None or progress.doubt.is_asked_again is False:
+        if (self._outside.key_lifetime or 0) >= FOR_EVER or progress.earlier is not None or progress.doubt.is_asked_again is False:
             return
         if not _has_own_key(event):
             return
@@ -229,26 +235,21 @@ class Courier(Instance[None]):
 
     def _is_key_forgotten(self, event: Event, progress: _Progress) -> bool:
         """Gives the call back instead, if only the own clock says that it is too late for an attempt."""
-        now, lifetime = self._bus_clock.now(), self._outside.key_lifetime
+        now, lifetime = self._bus_clock.now(), self._outside.key_lifetime or 0
         first = key_lifetime.first_possible_effect(event, progress.doubt.may_have_acted, progress.earlier or [])
-        forgotten_at = math.inf if lifetime is None else first + key_lifetime.usable_part(lifetime, event)
+        forgotten_at = first + key_lifetime.usable_part(lifetime, event)
         expires_at = event.time / 1e6 + float(event.data["call"].get("expiry_ms", math.inf)) / 1000
         if now < min(forgotten_at, expires_at) <= self._bus_clock.at_the_latest():
             self._bus_clock.ask_again(event.position)
             raise progress.pause(0, "the courier asks for the bus's time")
-        if lifetime is None and now - first >= AGE_TO_WARN and not progress.has_warned:
-            progress.has_warned = True
-            log.warning(
-                "a call of %s for %s is repeated that may have taken effect 20 hours ago or more. Many providers forget an "
-                "idempotency key after a day, and then act twice; set the external service's key_lifetime",
-                self.source,
-                event.key,
-            )
         return forgotten_at <= now < expires_at
 
     async def _end_unsent(self, event: Event, progress: _Progress) -> Outcome:
         if progress.broken_bodies.first:
             return progress.broken_bodies.first
+        if self._outside.key_lifetime is None:
+            progress.failures += 1
+            raise progress.pause(progress.next_pause(), LIFETIME_MISSING)
         left = key_lifetime.response_delay(event, len(progress.earlier or [])) - self._age(event)
         if left > 0 and not progress.has_delayed_response:
             progress.has_delayed_response = True
@@ -259,12 +260,10 @@ class Courier(Instance[None]):
     async def _is_last(self, event: Event, progress: _Progress, reply: Reply) -> bool:
         """Whether the status of this reply is the call's response."""
         call, status, doubt = event.data["call"], reply.outcome.status, progress.doubt
-        if self._is_held(event, progress, reply) or not is_final(call, status):
+        if self._outside.holds(reply) or not is_final(call, status):
             return False
         if doubt.depends_on_earlier_calls(status):
             doubt.is_asked_again = await self._is_asked_again(event)
-            if self._is_held(event, progress, reply):
-                return False
         if doubt.retries_conflict(status):
             # The outside may be busy with an earlier attempt.
             longest_pause = min(PAUSE_FIRST * 2.0 ** min(progress.failures, 20), PAUSE_MAX)
@@ -288,10 +287,10 @@ class Courier(Instance[None]):
         """Returns the outcome instead, if there can be no other attempt."""
         call, why, at_least = event.data["call"], progress.last_failure, reply.retry_after
         to_deadline, to_expiry = progress.to_deadline(), progress.left(call.get("expiry_ms", math.inf))
-        if is_held := self._is_held(event, progress, reply):
+        if is_held := self._outside.holds(reply):
             why = progress.last_failure = f"{why}, held until the credentials work"
             at_least = min(at_least, HELD_PAUSE_MAX)
-        if is_held or self._renews_deadline(event, progress, reply):
+        if is_held or self._renews_deadline(event, reply):
             wait = max(progress.next_pause(), at_least)
             progress.held_for = time.monotonic() + wait - progress.committed
         elif to_deadline <= at_least and progress.deadline_ms < call.get("expiry_ms", math.inf):
@@ -307,20 +306,12 @@ class Courier(Instance[None]):
         await self._pause(progress, wait, why)
         return None
 
-    def _is_held(self, event: Event, progress: _Progress, reply: Reply) -> bool:
-        return self._outside.holds(reply, self._may_wait(event, progress))
-
-    def _may_wait(self, event: Event, progress: _Progress) -> bool:
-        """Whether a call may be repeated days later. Without a key lifetime, only one whose key is certainly unused may."""
-        may_be_asked_again = _has_own_key(event) and progress.doubt.is_asked_again is None
-        return self._outside.key_lifetime is not None or (progress.doubt.is_untried and not may_be_asked_again)
-
-    def _renews_deadline(self, event: Event, progress: _Progress, reply: Reply) -> bool:
+    def _renews_deadline(self, event: Event, reply: Reply) -> bool:
         """An attempt that cannot have acted uses up no default deadline, for up to 30 days."""
         is_unprocessed = reply.outcome.status in (425, 429) or reply.sent != "perhaps"
         is_default = event.data["call"]["deadline_ms"] == calls.DEFAULT_DEADLINE_MS or calls.DEFAULT_DEADLINE in event.attributes
         is_in_time = (self._age(event) + reply.retry_after) * 1000 < calls.WAIT_MS_MAX
-        return is_unprocessed and is_default and is_in_time and self._may_wait(event, progress)
+        return is_unprocessed and is_default and is_in_time
 
     async def _pause(self, progress: _Progress, seconds: float, why: str) -> None:
         if not progress.broken_bodies.first:
@@ -352,12 +343,25 @@ class Courier(Instance[None]):
     async def _attempt(self, event: Event, progress: _Progress) -> Reply | None:
         """None if the call has expired by either clock: the monotonic one stands still while a machine sleeps."""
         call = event.data["call"]
+        if self._outside.key_lifetime == 0 and not await self._is_written_down(event):
+            return Reply(Outcome(error="the bus has not written the attempt down"), "no")
         expiry_ms = float(call.get("expiry_ms", math.inf))
         if progress.left(expiry_ms) <= 0 or self._age(event) * 1000 >= expiry_ms:
             return None
         key = call["request"].get("idempotency_key") or event.attributes.get(ids.FACT) or ids.digest(event.id, seeds=(1, 2))
         headers = calls.with_trace(call["request"].get("headers", {}), event.attributes)
         return await self._outside.attempt(call["request"] | {"idempotency_key": key, "headers": headers}, float(call["timeout_ms"]) / 1000)
+
+    async def _is_written_down(self, event: Event) -> bool:
+        """The bus responds to a read when the note is durable. Before that, it takes the delivery back if it was not ours any more."""
+        if not (delivery := self._lanes.delivery_of(event)):
+            return False
+        self.link.send(delivery.frame("extend") | {"attempts": True})
+        try:
+            await self.page(event.key, BEYOND_ALL_VERSIONS, ())
+        except (Lost, BusError):
+            return False
+        return self._lanes.delivery_of(event) is delivery
 
     def _age(self, event: Event) -> float:
         return max(0, self._bus_clock.now() - event.time / 1e6)

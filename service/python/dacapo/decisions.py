@@ -129,7 +129,7 @@ class Decisions(Generic[S]):
 
     def step(self) -> Step[S]:
         definition = self.instance.definition
-        return Step(definition.name, self.instance.states.current, definition.outsides, folded=definition.folds)
+        return Step(definition.name, self.instance.states.current, definition.outsides, folded=self.instance.states.counted_types())
 
     async def commit(self, events: list[NewEvent], guards: Guards) -> list[Receipt]:
         era = self.instance.era

@@ -1,28 +1,44 @@
-"""Warns when a service with states no longer takes a type that another of its releases took.
+"""The types that other releases of a service fold, and this one does not. A key with such an event has no state.
 
-A state is folded only from the types of today's code. So after a type is renamed, its stored events count for nothing.
-The bus lists all types that a service has taken whenever one is added or given up. It does not know which of them were folded.
+The bus records what each release folds, and says so in its `welcome`. It disconnects the instances when that record grows.
 """
 
-import contextlib
 from collections.abc import Collection
 
-from .client import Client
-from .errors import Refused, log
+from .errors import Unanswered, log
+from .events import Event, Frame
+from .lanes import Pause
+
+ADVICE = "fold that type too, or name it in `retired`"
+# The pause of a delivery doubles with each attempt, between these.
+PAUSE_FIRST_MS, PAUSE_MAX_MS = 100, 600_000
 
 
-async def warn_of_dropped_types(client: Client, known: Collection[str]) -> None:
-    """`known` are the types that the service takes, or has retired."""
-    what = {"key": f"$service/{client.source}", "after": 0, "types": ["$TypesChanged"]}
-    listed: set[str] = set()
-    # A token may not allow the read.
-    with contextlib.suppress(Refused):
-        for change in (await client.link.ask({"kind": "read", "what": {"key": what}})).get("events", ()):
-            listed.update(change["data"].get("types", ()), change["data"].get("given_up", ()))
-    for type in sorted(listed.difference(known)):
-        log.warning(
-            "%s does not take %s, which another of its releases took, so no state has those events; "
-            "if the type was renamed, fold the old name too, and else name it in `retired`",
-            client.source,
-            type,
-        )
+class KeyRefused(Unanswered):
+    """Another release may have the state. So a request can be repeated, and a delivery is given back."""
+
+    def pause(self, attempt: int) -> Pause:
+        return Pause(min(PAUSE_FIRST_MS << min(attempt - 1, 20), PAUSE_MAX_MS), str(self), is_untried=False)
+
+
+class DroppedTypes:
+    def __init__(self, service: str) -> None:
+        self.types: frozenset[str] = frozenset()
+        self._service = service
+        self._warned_of: set[str] = set()
+
+    def learn(self, welcome: Frame, folded: Collection[str], retired: Collection[str]) -> None:
+        record = welcome.get("folded", {})
+        of_others = {type for types in record.get("folds", {}).values() for type in types}
+        self.types = frozenset(of_others.difference(folded, retired))
+        unknown = set(record.get("unknown", ())).difference(folded, retired, self.types)
+        for type in sorted(self.types - self._warned_of):
+            why = "which another of its releases folds, so it refuses the keys with such events"
+            log.warning("%s does not fold %s, %s; %s", self._service, type, why, ADVICE)
+        for type in sorted(unknown - self._warned_of):
+            why = "which a former release took; if that folded it, the states lack those events"
+            log.warning("%s does not take %s, %s; %s", self._service, type, why, ADVICE)
+        self._warned_of |= self.types | unknown
+
+    def refusal(self, event: Event) -> KeyRefused:
+        return KeyRefused(f"{event.key} holds {event.type}, which this release of {self._service} does not fold; {ADVICE}")

@@ -6,9 +6,12 @@ type, and demands its keys whole.
 
 from collections.abc import Mapping, Sequence
 from contextvars import ContextVar
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 from .events import Frame
+
+# A step with more guards fails, so further ones need not be kept. A task that outlives its step may read for ever.
+GUARDS_MAX = 1024
 
 
 @dataclass(frozen=True, slots=True)
@@ -27,13 +30,22 @@ class Guards:
 
 @dataclass(slots=True)
 class Reach:
-    """Whether every event of a step's keys counts."""
+    """What a step has read past its own methods."""
 
+    service: str
+    states: dict[str, int] = field(default_factory=dict)
+    """The keys whose states it has read through its service, with the first versions that it saw."""
     is_whole: bool = False
+    """Whether every event of the step's keys counts."""
 
 
 # That of the step whose function runs, also in the tasks that it has started.
 running: ContextVar[Reach | None] = ContextVar("dacapo_reach", default=None)
+
+
+def note_read_of_state(service: str, key: str, version: int) -> None:
+    if (reach := running.get()) and reach.service == service and len(reach.states) <= GUARDS_MAX:
+        reach.states.setdefault(key, version)
 
 
 def note_read_of_events() -> None:

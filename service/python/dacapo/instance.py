@@ -12,12 +12,11 @@ from typing import Generic
 from . import call_keys, fold_report, ids, keyed_facts, lineages, own_events
 from .client import Client
 from .definition import Definition
-from .dropped_types import warn_of_dropped_types
+from .dropped_types import DroppedTypes, KeyRefused
 from .errors import BusError, Lost, Refused, Unreadable
 from .events import Event, Frame
 from .handlers import Handlers
 from .lanes import Delivery, Lanes
-from .old_events import OldEvents
 from .passed_over import tell_of_passed_over
 from .personal import Personal
 from .states import Skips, States
@@ -29,12 +28,12 @@ from .wire import Settings
 @dataclass(frozen=True, slots=True)
 class Options:
     instance: str | None
-    start: str
+    start: str | None
     rebuild: bool
     credit: int
     handling_max: float | None
     drain_max: float
-    retry_parked: bool = False
+    retry_parked: bool
     pid: int = field(default_factory=os.getpid)
     """Of the process that chose them."""
 
@@ -44,21 +43,21 @@ class Instance(Client, Generic[S]):
         super().__init__(definition.name, settings)
         self.definition, self.options = definition, options
         self._skips, self._personal = Skips(self), Personal(self, definition.personal)
-        self.states, self._states_at_events = States(definition, self, self._skips), States(definition, self, self._skips)
+        self._dropped = DroppedTypes(definition.name)
+        self.states, self._states_at_events = (States(definition, self, self._skips, self._dropped) for _ in range(2))
         self._lanes, self._handlers = Lanes(self, self._handle), Handlers(options.handling_max)
         # Decisions have queues of their own: no request waits behind a backlog, and a handler may decide.
         self.turns, self.turns_of_decisions = Turns(HANDLERS_YIELD_AT), Turns(DECISIONS_YIELD_AT)
-        self._old_events = OldEvents(self)
         self._welcomed, self._welcomed_at = asyncio.Event(), 0
         self._name, self._incarnation = "", 0
-        # The log, the folds and the forms that the states are made of.
+        # The log, the folds, the forms and the dropped types that the states are made of.
         self._origin_of_states: object = None
-        self._takes_deliveries = self._reads_at_events = self._has_checked_types = False
+        self._takes_deliveries = self._reads_at_events = False
 
     @property
-    def era(self) -> tuple[int, int]:
-        """It changes when the log is replaced, or a person forgotten."""
-        return self.replacements, self._personal.forgetting
+    def era(self) -> object:
+        """It changes when the log is replaced, a person is forgotten, or another release folds further types."""
+        return self.replacements, self._personal.forgetting, self._dropped.types
 
     @property
     def has_personal_fields(self) -> bool:
@@ -136,36 +135,39 @@ class Instance(Client, Generic[S]):
         types = sorted({*self.definition.handlers, *self.definition.folds})
         if self.options.retry_parked:
             hello["retry_parked"] = True
-        return hello | {"types": types, "start": self.options.start, "credit": self.options.credit}
+        if self.options.start:
+            hello["start"] = self.options.start
+        if self.definition.folds:
+            hello["folds"] = {"": sorted(self.definition.folds)}
+        return hello | {"types": types, "credit": self.options.credit}
 
     async def _greet(self) -> None:
         await self._welcomed.wait()
         await super()._greet()
-        origin = self.replacements, dict(self.definition.folds), dict(self.definition.forms)
+        origin = self.replacements, dict(self.definition.folds), dict(self.definition.forms), self._dropped.types
         if self._origin_of_states not in (None, origin) or self._personal.is_forgetting_in_doubt or await self._personal.are_values_gone():
             self._drop_states()
         self._origin_of_states = origin
         await self._personal.declare()
-        if self.definition.outsides:
-            await self._old_events.read_registration()
         if self.options.start == "now":
             await tell_of_passed_over(self, sorted({*self.definition.handlers, *self.definition.folds}), self._welcomed_at)
-        if self.definition.folds and not self._has_checked_types:
-            await warn_of_dropped_types(self, [*self.definition.handlers, *self.definition.folds, *self.definition.retired])
-            self._has_checked_types = True
         if self._takes_deliveries:
             self.link.send({"kind": "ready"})
 
     def _hear(self, frame: Frame) -> None:
         match frame:
             case {"kind": "deliver"}:
-                self._lanes.take(Delivery(self.seen(frame["event"]), frame["token"], frame["previous"], self.states.generation))
+                event = self.seen(frame["event"])
+                # The bus names the last event of the service's types, which a dropped one may not be.
+                previous = event.version - 1 if self._dropped.types else frame["previous"]
+                self._lanes.take(Delivery(event, frame["token"], previous, self.states.generation))
             case {"kind": "completed" | "conflict" | "fenced" | "rejected" | "error", "position": _}:
                 for head in frame.get("produced") or frame.get("heads", ()):
                     self.states.moved(head["key"], head["version"])
                 self._lanes.hear(frame)
             case {"kind": "welcome"}:
                 self._welcomed_at = frame["position"]
+                self._dropped.learn(frame, self.definition.folds, self.definition.retired)
                 self._welcomed.set()
             case {"kind": "events"}:
                 if self._personal.is_new_forgetting(frame):
@@ -197,11 +199,16 @@ class Instance(Client, Generic[S]):
             states.clear(self._personal.forgetting, keys)
 
     async def _handle(self, delivery: Delivery) -> None:
+        try:
+            await self._fold_and_handle(delivery)
+        except KeyRefused as refused:
+            raise refused.pause(int(delivery.token["attempt"])) from None
+
+    async def _fold_and_handle(self, delivery: Delivery) -> None:
         event = delivery.event
         await self._fold(delivery)
         if event.type not in self.definition.handlers:
             return await self._acknowledge(delivery)
-        self._old_events.warn_if_old(event)
         name = ids.step_name(self.source, event.id)
         with Turn(self.turns, self.states, self, self.turns_of_decisions) as turn:
             while True:
@@ -223,7 +230,7 @@ class Instance(Client, Generic[S]):
         type, key, version = sent["type"], sent["key"], produced["version"]
         # An expectation that has held shows that no folded type is in between.
         previous = sent.get("expectation", version - 1)
-        if delivery.generation == self.states.generation and self.states.is_between(key, previous, version):
+        if delivery.generation == self.states.generation and not self._dropped.types and self.states.is_between(key, previous, version):
             if type not in self.definition.folds:
                 self.states.pass_over(key, version)
             elif own_events.is_predictable(type, delivery, {declared for declared, _, _ in self._personal.declared}):
@@ -256,7 +263,7 @@ class Instance(Client, Generic[S]):
                     raise
 
     async def _run(self, event: Event) -> Step[S]:
-        step = Step(self.source, self._cached, self.definition.outsides, lambda: self._at(event), self.definition.folds)
+        step = Step(self.source, self._cached, self.definition.outsides, lambda: self._at(event), self.states.counted_types())
         if (handler := self.definition.handlers.get(event.type)) and (formed := await self.unless_skipped(event)):
             try:
                 await self._handlers.run(event.key, lambda: step._take(lambda _: handler(formed, step), handler, event))

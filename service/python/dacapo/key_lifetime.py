@@ -5,7 +5,8 @@
 * An earlier call counts unless its response is a certain refusal. Only responses of one type are read: that of the call which asks.
 * A call whose request was forgotten has no idempotency key. While its effect is unknown, it counts for its correlation.
 * An attempt must arrive in time, so the last one begins a timeout before, but at least half of the lifetime is used.
-* So with a key lifetime of 0, a call takes effect at most once.
+* So with a key lifetime of 0, a call takes effect at most once. The bus then writes each attempt down before it begins.
+* Without a key lifetime, any repeat may be too late. So a call that may have taken effect is held, until a release states one.
 * The response waits twice as long for each earlier call, so a handler that asks again without end does not spin.
 """
 
@@ -22,8 +23,9 @@ from .events import Event, Frame
 KEY_LIFETIME = "dacapokeylifetime"
 REPEATS = "dacaporepeats"
 KEY_FORGOTTEN = "not sent again, since the external service may have forgotten its idempotency key"
-# A call in doubt of this age is warned of if it has no key lifetime.
-AGE_TO_WARN = 20 * 3600
+LIFETIME_MISSING = "held, since it may have taken effect; state the external service's key lifetime"
+# A lifetime from here on means for ever.
+FOR_EVER = 1e10
 RESPONSE_DELAY_FIRST, RESPONSE_DELAY_MAX = 0.1, 600.0
 # A call that the bus has marked waits as if it had so many earlier ones, since its handler may take a new key each time.
 EARLIER_CALLS_IF_MARKED = 5
@@ -124,6 +126,13 @@ def response_delay(call: Event, earlier_calls: int) -> float:
     if REPEATS in call.attributes:
         earlier_calls = max(earlier_calls, EARLIER_CALLS_IF_MARKED)
     return min(RESPONSE_DELAY_FIRST * (2.0 ** min(earlier_calls, 20) - 1), RESPONSE_DELAY_MAX)
+
+
+def line_to_add(outside: str) -> str:
+    return (
+        f"{outside} has no key lifetime, so a call that may have taken effect is held instead of repeated; say for how many seconds it "
+        f'remembers an idempotency key: `outside("{outside}", …, key_lifetime=86400)`. 0 means that it has no such keys, and 1e10 for ever'
+    )
 
 
 def flaw_of_lifetime(lifetime: float | None) -> str | None:

@@ -9,6 +9,7 @@ from . import step_report
 from .client import Client
 from .errors import BusError, Lost, described, log
 from .events import Event, Frame
+from .ids import CALL_REQUESTED
 from .link import refusal
 
 
@@ -81,6 +82,9 @@ class Lanes:
         """How often the bus has delivered an event that is open."""
         return int(self._open[event.position].token["attempt"])
 
+    def delivery_of(self, event: Event) -> Delivery | None:
+        return self._open.get(event.position)
+
     def drop_all(self) -> None:
         for lane in list(self._lanes.values()):
             self._drop(lane.deliveries[0])
@@ -118,9 +122,10 @@ class Lanes:
             await self._handle(delivery)
             return True
         except Pause as pause:
-            # A bus that grants pauses has sent no delivery behind this one.
             self._client.link.send(delivery.frame("nack") | pause.to_frame())
-            return False
+            # A courier gets no delivery behind this one.
+            if delivery.event.type.startswith(CALL_REQUESTED):
+                return False
         except BaseException as error:
             if task.cancelling() or task.get_loop().is_closed():
                 raise

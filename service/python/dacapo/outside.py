@@ -67,7 +67,7 @@ class Outside:
         if why:
             raise ValueError(f"the outside {name}: {why}")
         self.rate, self.at_once, self.key_lifetime = rate, at_once, key_lifetime
-        self._name, self._url, self._tls, self._holds_unauthorized = name, url, tls, hold_unauthorized
+        self.name, self._url, self._tls, self._holds_unauthorized = name, url, tls, hold_unauthorized
         self._headers = headers if callable(headers) else _in_lower_case(headers)
         self._connections = Connections(self._connection, are_kept=keep_connections)
 
@@ -78,10 +78,10 @@ class Outside:
             attributes[KEY_LIFETIME] = str(round(self.key_lifetime * 1000))
         return attributes
 
-    def holds(self, reply: Reply, may_wait: bool) -> bool:
+    def holds(self, reply: Reply) -> bool:
         """Whether the call waits until the credentials work."""
         if self._holds_unauthorized is None:
-            return reply.outcome.status == 401 and may_wait
+            return reply.outcome.status == 401
         return self._holds_unauthorized and (reply.outcome.status in (401, 403) or reply.sent == "lacks headers")
 
     async def attempt(self, request: Frame, timeout: float) -> Reply:
@@ -90,7 +90,7 @@ class Outside:
             own_headers = await self._current_headers(ends_at)
         except Exception as error:
             # It may name a secret, so it stays out of the log of the bus.
-            log.error("the function for the headers of %s failed: %r", self._name, error)
+            log.error("the function for the headers of %s failed: %r", self.name, error)
             return Reply(Outcome(error="the function for its headers failed"), "lacks headers")
         base, path = quote(self._url.path or "/", safe="/%:@!$&'()*+,;="), request["path"]
         # The path `/` is the address itself, such as that of a webhook.

@@ -18,6 +18,7 @@ from .definition import Handler as Handler
 from .errors import BusError, log
 from .events import NAME_RULE, Receipt, is_name, new_id
 from .exact import Numbers
+from .guards import note_read_of_state
 from .header_names import HeaderNames
 from .health import Health
 from .instance import Options
@@ -25,7 +26,7 @@ from .outside import Headers, Outside
 from .read_models import ReadModel
 from .recorded import Request, record_of
 from .runner import Runner
-from .step import S
+from .step import Known, S
 from .step import Step as Step
 from .wire import Settings
 
@@ -41,11 +42,12 @@ class Service(Bus, Generic[S]):
 
     Call `run`, or use `async with` beside a web framework. `credit` is how many events it handles at once, and a handler that
     takes more than `handling_max` seconds has failed. With `rebuild` it folds the whole log before it takes deliveries;
-    otherwise it reads each key when it needs it. `start` says where a service begins that the bus does not know yet. With
+    otherwise it reads each key when it needs it. `start` says where a service begins that the bus does not know yet. Without it,
+    that is the beginning, and its calls for old events are held until an operator decides. With
     `health_at="0.0.0.0:8080"` it answers `/readyz` there. `secrets` names further fields to leave out of recorded requests.
 
-    With `retry_parked`, the bus retries the keys that failures of handlers have parked, so an outage ends by itself. `retired` names
-    the types that an earlier release took, and that no state needs any more.
+    Unless `retry_parked` is false, the bus retries the keys that failures of handlers have parked, so an outage ends by itself.
+    `retired` names the types that an earlier release folded, and that no state needs any more. A key with any other such type is refused.
     """
 
     _bus_client: Runner[S]
@@ -57,7 +59,7 @@ class Service(Bus, Generic[S]):
         address: str | None = None,
         *,
         instance: str | None = None,
-        start: Literal["beginning", "now"] = "beginning",
+        start: Literal["beginning", "now"] | None = None,
         rebuild: bool = False,
         credit: int = 64,
         handling_max: float = 300,
@@ -67,7 +69,7 @@ class Service(Bus, Generic[S]):
         numbers: Numbers = "native",
         health_at: str | None = None,
         secrets: Iterable[str] = (),
-        retry_parked: bool = False,
+        retry_parked: bool = True,
         retired: Iterable[str] = (),
     ) -> None:
         self.__definition, self.__secrets = Definition(name, initial, retired=listed(retired)), listed(secrets)
@@ -130,7 +132,8 @@ class Service(Bus, Generic[S]):
         gets 403. With `False`, both statuses are final.
 
         `key_lifetime` has the seconds for which it remembers an idempotency key. After that, a call that may have taken effect is not
-        sent again under its key, and ends as unknown. With 0, a call takes effect at most once. By default it is sent however late.
+        sent again under its key, and ends as unknown. With 0, a call takes effect at most once. 1e10 means for ever.
+        Without it, such a call is held.
 
         `key_header` carries the key instead of `Idempotency-Key`. An `Outcome` keeps the `response_headers`, up to eight, and no others.
 
@@ -212,10 +215,14 @@ class Service(Bus, Generic[S]):
             task.result()
 
     async def state(self, key: str) -> S:
-        """The state of a key as it is now. Do not change it."""
-        self.__definition.demand_states()
-        async with self._bus_client.in_time():
-            return (await self._bus_client.states.current(key)).state
+        """The state of a key as it is now. Do not change it. Within a step, it is guarded as that of `Step.state` is."""
+        known = await self.__current(key)
+        note_read_of_state(self.__definition.name, key, known.version)
+        return known.state
+
+    async def state_unguarded(self, key: str) -> S:
+        """The same without a guard: later events of the key do not make a step run again."""
+        return (await self.__current(key)).state
 
     @overload
     async def decide(
@@ -264,6 +271,11 @@ class Service(Bus, Generic[S]):
     def _new_bus_client(self, source: str, settings: Settings) -> Runner[S]:
         settings = replace(settings, blocked_max=self.__options.handling_max or settings.blocked_max)
         return Runner(self.__definition, self.__options, settings, self.__health_at)
+
+    async def __current(self, key: str) -> Known[S]:
+        self.__definition.demand_states()
+        async with self._bus_client.in_time():
+            return await self._bus_client.states.current(key)
 
     def __is_running(self) -> bool:
         return bool(self._bus_client.running) and not self._bus_client.is_spent

@@ -11,6 +11,7 @@ from weakref import WeakValueDictionary
 
 from .client import Client, Page
 from .definition import Definition
+from .dropped_types import DroppedTypes
 from .errors import LogReplaced, log
 from .events import Event
 from .fold_report import FoldReport
@@ -49,15 +50,19 @@ class Skips:
 
 
 class States(Generic[S]):
-    def __init__(self, definition: Definition[S], client: Client, skips: Skips) -> None:
+    def __init__(self, definition: Definition[S], client: Client, skips: Skips, dropped: DroppedTypes) -> None:
         # It grows at each forgetting, and whenever all states are dropped or doubted. What was read before that must not be used.
         self.generation = 0
         self.report: FoldReport | None = None
-        self._definition, self._client, self._skips = definition, client, skips
+        self._definition, self._client, self._skips, self._dropped = definition, client, skips, dropped
         self._entries: OrderedDict[str, _Entry[S]] = OrderedDict()
         self._reading: WeakValueDictionary[str, asyncio.Lock] = WeakValueDictionary()
         self._clock = itertools.count(1)
         self._forgetting = 0
+
+    def counted_types(self) -> list[str]:
+        """The types whose events change a state, or end it."""
+        return [*self._definition.folds, *sorted(self._dropped.types)]
 
     async def current(self, key: str) -> Known[S]:
         """It has all events that were in the log when it was asked for."""
@@ -130,7 +135,8 @@ class States(Generic[S]):
     async def rebuild(self) -> None:
         """Folds the whole log. If states are dropped meanwhile, it begins again."""
         generation = None
-        while self._definition.folds and generation != self.generation:
+        # It would not see the events of dropped types.
+        while self._definition.folds and not self._dropped.types and generation != self.generation:
             await self._client.repeated(self._client.catch_up)
             generation, previous = self.generation, dict[str, int]()
             with contextlib.suppress(LogReplaced):
@@ -160,7 +166,7 @@ class States(Generic[S]):
 
     async def _read_on(self, key: str, until: int | None) -> None:
         before, generation, asked = self._entries.get(key), self.generation, next(self._clock)
-        page = await self._client.page(key, before.version if before else 0, list(self._definition.folds))
+        page = await self._client.page(key, before.version if before else 0, self.counted_types())
         if generation != self.generation or before and before is not self._entries.get(key):
             return
         if until and page.head < until:
@@ -182,6 +188,9 @@ class States(Generic[S]):
     def _apply(self, entry: _Entry[S], event: Event, how: str) -> None:
         if event.version <= entry.version:
             return
+        if event.type in self._dropped.types and event.position not in self._skips.positions:
+            self._drop(event.key)
+            raise self._dropped.refusal(event)
         if fold := self._definition.folds.get(event.type):
             try:
                 entry.state = fold(entry.state, self._definition.formed(event))

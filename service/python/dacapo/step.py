@@ -38,7 +38,7 @@ class Step(Generic[S]):
         folded: Collection[str] = (),
     ) -> None:
         self._service, self._known, self._outsides, self._at_event = name, known, outsides, at_event
-        self._folded, self._reach = folded, Reach()
+        self._folded, self._reach = folded, Reach(name)
         self._read: dict[str, int] = {}
         self._events: list[NewEvent] = []
         self._timers: dict[tuple[str, str], object] = {}
@@ -50,11 +50,7 @@ class Step(Generic[S]):
     async def state(self, key: str) -> S:
         """The state of a key, without what this step emits. Do not change it."""
         known = await self._side_tasks.read(self._known(key))
-        if not self._has_ended:
-            self._read.setdefault(key, known.version)
-        if self._report:
-            self._report.read(key, known.version)
-        self._has_seen_states = True
+        self._guard(key, known.version)
         return known.state
 
     async def state_at_event(self) -> S:
@@ -156,6 +152,14 @@ class Step(Generic[S]):
         if attributes and not self._has_ended:
             self._events[-1] = replace(self._events[-1], attributes=attributes)
 
+    def _guard(self, key: str, version: int) -> None:
+        if self._has_ended:
+            return
+        self._read.setdefault(key, version)
+        if self._report:
+            self._report.read(key, version)
+        self._has_seen_states = True
+
     def _refuse_late(self, type: str, key: str) -> None:
         """Of a step that has failed, nothing is committed, so nothing is lost."""
         if not self._has_succeeded:
@@ -176,6 +180,9 @@ class Step(Generic[S]):
                 if inspect.isawaitable(result := decision(self)):
                     result = await result
             await self._side_tasks.settled()
+            # These were current when they were read, which is enough for a step that emits nothing.
+            for key, version in self._reach.states.items() if self._events else ():
+                self._guard(key, min(version, self._read.pop(key, version)))
             self._result, self._has_succeeded = result, True
         finally:
             self._has_ended = True

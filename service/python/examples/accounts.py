@@ -29,7 +29,7 @@ class Account:
 
 # The key of a request to open an account, or of a decided transfer, has the state True.
 State = Account | bool
-service = Service[State]("accounts", lambda: False, retry_parked=True)
+service = Service[State]("accounts", lambda: False)
 
 
 @service.fold("AccountCreationRequest", "AcceptedTransaction", "RejectedTransaction")

@@ -18,6 +18,8 @@ from .web import Server, ask
 
 # No deadline of the bus passes, and so none hides a lost answer, unless a scenario sets it.
 LIMITS = {"heartbeat_deadline": 2_000 * PATIENCE, "delivery_deadline": 2_000 * PATIENCE}
+# The key lifetime of a puppet's outside, unless a scenario gives another, or `None`.
+FOR_EVER = 1e10
 
 
 class World(contextlib.ExitStack):
@@ -89,6 +91,8 @@ class World(contextlib.ExitStack):
     def puppet(self, address=None, relay=None, variables=None, **settings):
         """Starts one, behind a relay unless it is given an address. It is a service if it has an `instance`."""
         relay = relay or self.relay()
+        if "outside" in settings and settings.setdefault("key_lifetime", FOR_EVER) is None:
+            del settings["key_lifetime"]
         if "instance" in settings:
             settings |= {"port": self.reserve_port(), "folder": str(self.folder)}
         variables = self.variables | {"DACAPO": self.binary, "DACAPO_BUS": address or relay.address} | (variables or {})

@@ -357,19 +357,30 @@ impl Client {
 
     /// The keys of a service that are parked, in order.
     pub async fn parked(&self, service: &dacapo_core::ServiceName) -> Result<Vec<Key>, ClientError> {
+        Ok(self.parked_with_reasons(service).await?.into_iter().map(|(key, _)| key).collect())
+    }
+
+    /// The same, each with why it is parked.
+    #[doc(hidden)]
+    pub async fn parked_with_reasons(
+        &self,
+        service: &dacapo_core::ServiceName,
+    ) -> Result<Vec<(Key, String)>, ClientError> {
         #[derive(serde::Deserialize)]
         struct Lane {
             key: Key,
+            parked: String,
         }
         #[derive(serde::Deserialize)]
         struct Lanes {
             lanes: Vec<Lane>,
             next: Option<Key>,
         }
-        let mut keys = Vec::new();
+        let mut keys: Vec<(Key, String)> = Vec::new();
         loop {
-            let Lanes { lanes, next } = self.get_json(targets::parked(service, keys.last())).await?;
-            keys.extend(lanes.into_iter().map(|lane| lane.key));
+            let Lanes { lanes, next } =
+                self.get_json(targets::parked(service, keys.last().map(|(key, _)| key))).await?;
+            keys.extend(lanes.into_iter().map(|lane| (lane.key, lane.parked)));
             if next.is_none() {
                 return Ok(keys);
             }

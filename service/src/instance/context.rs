@@ -78,6 +78,8 @@ pub(super) struct HandlerRun {
     pub(super) unguarded: bool,
     /// The keys that are guarded even if `unguarded` is set.
     pub(super) guarded: BTreeSet<Key>,
+    /// The keys that were read only by [`Context::state_unguarded`].
+    pub(super) exempt: BTreeSet<Key>,
     pub(super) narrowing: Narrowing,
     /// The keys that the run takes turns to write, with their versions. A version is `None` where the view is behind.
     pub(super) turns: BTreeMap<Key, Option<Version>>,
@@ -98,6 +100,11 @@ pub(super) struct HandlerRun {
 }
 
 impl HandlerRun {
+    /// Whether it has stopped at an event whose type only other releases fold.
+    pub(super) fn needs_dropped_type(&self) -> bool {
+        self.stopped.as_ref().is_some_and(|event| event.is_dropped)
+    }
+
     /// Returns the keys that the run has read and guards, with their versions.
     pub(super) fn guarded_reads(self) -> BTreeMap<Key, Version> {
         let mut reads = self.reads;
@@ -197,6 +204,7 @@ impl<'a, State: Default> Context<'a, State> {
     pub fn state(&mut self, key: &Key) -> Result<&'a State, Interrupt> {
         if let Some(entry) = self.states.get(key) {
             self.ran.reads.insert(key.clone(), entry.version);
+            self.ran.exempt.remove(key);
             invocations::record_read(key);
             self.check_lacking(&entry.unreadable)?;
             Ok((self.downcast)(&*entry.state))
@@ -204,6 +212,24 @@ impl<'a, State: Default> Context<'a, State> {
             self.ran.missing.get_or_insert_with(|| key.clone());
             Err(Interrupt::Missing(key.clone()))
         }
+    }
+
+    /// The state of a key without a guard: later events of the key do not make the decision void. It has all events that the log
+    /// had when the event or request arrived.
+    #[track_caller]
+    pub fn state_unguarded(&mut self, key: &Key) -> Result<&'a State, Interrupt> {
+        // No conflict would show that it is stale.
+        let compared = self.states.get(key).and_then(|entry| entry.compared);
+        if !self.view.is_historical && compared.is_none_or(|compared| compared.input < self.read_models.step_input) {
+            self.ran.missing.get_or_insert_with(|| key.clone());
+            return Err(Interrupt::Missing(key.clone()));
+        }
+        let is_guarded = self.ran.reads.contains_key(key) && !self.ran.exempt.contains(key);
+        let state = self.state(key)?;
+        if !is_guarded {
+            self.ran.exempt.insert(key.clone());
+        }
+        Ok(state)
     }
 
     /// The [states](Self::state) of many keys, in their order. Those that are not in memory are fetched together. A loop over

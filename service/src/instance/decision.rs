@@ -32,6 +32,7 @@ impl Batch {
         if ran.unguarded {
             reads.retain(|key, _| ran.guarded.contains(key));
         }
+        reads.retain(|key, _| !ran.exempt.contains(key));
         if planted.is(Bug::OverdraftUnguarded) {
             reads.clear();
         }
@@ -76,7 +77,8 @@ impl Batch {
             return Err(format!("{events} events are emitted, the limit is {}; emit fewer", limits::BATCH_EVENTS_MAX));
         }
         if guards > limits::BATCH_GUARDS_MAX {
-            return Err(format!("{guards} states are read, the limit is {}; read fewer", limits::BATCH_GUARDS_MAX));
+            let advice = limits::TOO_MANY_GUARDS_ADVICE;
+            return Err(format!("{guards} states are read, the limit is {}; {advice}", limits::BATCH_GUARDS_MAX));
         }
         let bytes = self.size_bound();
         if bytes > limits::FRAME_BYTES_MAX {

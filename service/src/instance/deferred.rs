@@ -3,7 +3,10 @@
 
 use std::{sync::Arc, time::Duration};
 
-use dacapo_core::{Event, Position, wire::ToBus};
+use dacapo_core::{
+    Event, Position,
+    wire::{ToBus, Token},
+};
 
 use super::{AnyInstance, Waiter, handling::nack_of};
 
@@ -11,6 +14,19 @@ impl AnyInstance {
     /// Makes the instance's `hello` that of a courier, which also asks for pauses.
     pub(crate) fn greet_as_courier(&mut self) {
         self.connection.is_courier = true;
+    }
+
+    pub(crate) fn set_notes_attempts(&mut self, notes: bool) {
+        self.connection.notes_attempts = notes;
+    }
+
+    pub(crate) fn notes_attempts(&self) -> bool {
+        self.connection.notes_attempts
+    }
+
+    /// The token of the open delivery at this position.
+    pub(crate) fn token_of(&self, position: Position) -> Option<Token> {
+        self.deliveries.get(position).map(|open| open.token)
     }
 
     /// Returns how often the event was delivered before.

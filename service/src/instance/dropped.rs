@@ -1,28 +1,34 @@
-//! Detects keys that hold an event of a type that their entity has dropped. [`KnownTypes`] says which types those are.
+//! Refuses keys that hold an event of a type that this release has dropped. [`KnownTypes`] says which types those are.
 //!
-//! * A strict instance reads once, before its first work, which types the releases of its service have taken. A type that
-//!   is added later belongs to a newer release.
-//! * If it lacks some of those types, it reads their events too, and its guards count every type, so that no such event
+//! * Each `welcome` says what the releases of the service have folded. If that changes what is dropped, all states are discarded.
+//! * An instance that lacks some of those types reads their events too, and its guards count every type, so that no such event
 //!   passes unseen. The read names the types, so a token that would hide them is refused.
-//! * Such an event counts as unreadable, and blocks its key.
-//! * An instance that is not strict sees only the types that it takes for another entity, and warns of those.
+//! * Such an event counts as unreadable. Another release may read it, so a request gets 503, and a delivery is paused.
 
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, time::Duration};
 
-use dacapo_core::{Event, EventType, wire::Events};
+use dacapo_core::{
+    Event, EventType, Position,
+    folds::{FoldRecord, Folds},
+    wire::Token,
+};
 
-use super::{AnyInstance, Purpose};
+use super::{AnyInstance, handling::nack_of};
 use crate::{
     form::Unreadable,
-    known_types::{DROPPED_ADVICE, KnownTypes, TakenTypes},
+    known_types::{DROPPED_ADVICE, KnownTypes, dropped_message},
 };
+
+/// The pause of a delivery doubles with each attempt, between these.
+const PAUSE_FIRST: Duration = Duration::from_millis(100);
+const PAUSE_MAX: Duration = Duration::from_secs(600);
 
 #[derive(Debug, Clone, Default)]
 pub(super) struct DroppedTypeCheck {
     pub(super) known: KnownTypes,
-    taken: TakenTypes,
-    is_read: bool,
-    /// The taken types that this release lacks.
+    /// What other releases fold, and this one does not.
+    missing: Folds,
+    /// The types for which this release refuses some keys.
     lacking: BTreeSet<EventType>,
     warned_of: BTreeSet<EventType>,
 }
@@ -40,55 +46,63 @@ impl DroppedTypeCheck {
     pub(super) fn lacking(&self) -> impl Iterator<Item = &EventType> {
         self.lacking.iter()
     }
+
+    /// Whether this event keeps its key from having a state.
+    pub(super) fn blocks_key(&self, Event { event_type, key, .. }: &Event) -> bool {
+        let is_known = self.lacking.contains(event_type) || self.known.taken.contains(event_type);
+        is_known && self.known.refuses(&self.missing, event_type, key.as_str())
+    }
 }
 
 impl AnyInstance {
-    /// Reads which types the service has taken, if that is needed, and then continues opening the session.
-    pub(super) fn read_taken_types(&mut self) {
-        let DroppedTypeCheck { known, is_read, .. } = &self.dropped;
-        if *is_read || !known.is_strict || !known.has_states() {
-            return self.verify_log();
+    /// Takes what a `welcome` says of the service's folds.
+    pub(super) fn learn_folds(&mut self, record: &FoldRecord) {
+        let DroppedTypeCheck { known, missing, lacking, warned_of } = &mut self.dropped;
+        let now_missing = known.missing(&record.folds);
+        let mut now_lacking: BTreeSet<EventType> = now_missing.iter().map(|(_, it)| it.clone()).collect();
+        for event_type in now_lacking.iter().filter(|it| warned_of.insert((*it).clone())) {
+            tracing::warn!("{}", dropped_message(&self.name, event_type));
         }
-        let request = self.questions.ask(Purpose::TakenTypes, self.now.monotonic);
-        self.send(self.dropped.taken.read(&self.name, request));
-    }
-
-    pub(super) fn on_taken_types(&mut self, page: &Events) {
-        let DroppedTypeCheck { known, taken, is_read, lacking, .. } = &mut self.dropped;
-        for change in &page.events {
-            taken.add(change);
+        for event_type in record.unknown.iter().filter(|it| known.lacks(it)) {
+            if warned_of.insert(event_type.clone()) {
+                tracing::warn!(
+                    "{} does not take {event_type}, which a former release took; if that folded it, the states lack those \
+                     events; {DROPPED_ADVICE}",
+                    self.name
+                );
+            }
+            now_lacking.extend(known.is_strict.then(|| event_type.clone()));
         }
-        *lacking = taken.types.iter().filter(|event_type| known.lacks(event_type)).cloned().collect();
-        *is_read = !page.more || page.events.is_empty();
-        self.read_taken_types();
+        if (&now_missing, &now_lacking) != (&*missing, &*lacking) {
+            (*missing, *lacking) = (now_missing, now_lacking);
+            self.drop_states(0, &BTreeSet::new());
+            self.deliveries.retain_decided(|_| false);
+            self.requests.restart_invalidated(|_, _| false);
+        }
     }
 
     /// Whether an event was read only to check its type, and is neither folded nor blocks its key.
     pub(super) fn is_skipped(&self, event: &Event) -> bool {
-        let DroppedTypeCheck { known, lacking, .. } = &self.dropped;
-        if lacking.is_empty() || self.types.binary_search(&event.event_type).is_ok() {
-            return false;
-        }
-        let blocks_key =
-            lacking.contains(&event.event_type) && known.has_dropped(&event.event_type, event.key.as_str());
-        !blocks_key
+        self.dropped.needs_whole_keys()
+            && self.types.binary_search(&event.event_type).is_err()
+            && !self.dropped.blocks_key(event)
     }
 
-    /// Refuses an event that is about to be folded, or warns of it, if its entity has dropped its type.
-    pub(super) fn check_not_dropped(&mut self, event: &Event) -> Result<(), Unreadable> {
-        let DroppedTypeCheck { known, warned_of, .. } = &mut self.dropped;
-        let Event { event_type, key, position, .. } = event;
-        if !known.has_enums || !known.has_dropped(event_type, key.as_str()) {
+    /// Refuses an event that is about to be folded, if its type is dropped on its key.
+    pub(super) fn check_not_dropped(&self, event: &Event) -> Result<(), Unreadable> {
+        if !(self.dropped.needs_whole_keys() || self.dropped.known.is_strict) || !self.dropped.blocks_key(event) {
             return Ok(());
         }
-        let name = &self.name;
-        let sentence = format!("{key} holds {event_type} at {position}, which {name} does not fold; {DROPPED_ADVICE}");
-        if known.is_strict {
-            return Err(Unreadable::with_message(event, sentence));
-        }
-        if warned_of.insert(event_type.clone()) {
-            tracing::warn!("{sentence}");
-        }
-        Ok(())
+        let (Event { event_type, key, .. }, name) = (event, &self.name);
+        let sentence =
+            format!("{key} holds {event_type}, which this release of {name} does not fold; {DROPPED_ADVICE}");
+        Err(Unreadable::by_dropped_type(event, sentence))
+    }
+
+    /// Gives a delivery back that needs a refused key. That counts as no failure.
+    pub(super) fn return_delivery(&mut self, position: Position, token: Token, reason: &str) {
+        let pause = PAUSE_FIRST.saturating_mul(1 << token.attempt.saturating_sub(1).min(20)).min(PAUSE_MAX);
+        self.send(nack_of(position, token, reason).pausing(pause));
+        self.drop_delivery(position);
     }
 }

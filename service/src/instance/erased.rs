@@ -150,6 +150,7 @@ any_service! {
     fn instead() -> Vec<Instead>;
     fn known_types() -> KnownTypes;
     fn start() -> Start;
+    fn is_start_stated() -> bool;
     fn retries_parked() -> bool;
     fn code() -> u32;
     fn follow_stored(event: &Event, stored: &Event) -> Option<u64>;

@@ -56,7 +56,7 @@ impl AnyInstance {
                 event.attributes = more;
             }
         };
-        if let Some(lifetime) = self.service.key_lifetime(outside) {
+        if let Some(lifetime) = super::Machine::key_lifetime(self, outside) {
             annotate(KEY_LIFETIME, u64::try_from(lifetime.as_millis()).unwrap_or(u64::MAX).to_string());
         }
         if let Some(name) = self.service.key_header(outside) {

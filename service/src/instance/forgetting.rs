@@ -62,7 +62,7 @@ impl AnyInstance {
     pub(super) fn declare(&mut self, index: usize) {
         let rule = self.service.personal().into_iter().nth(index);
         self.personal.undeclared = rule.as_ref().map(|rule| self.waiting_message(rule));
-        let Some(rule) = rule else { return self.read_taken_types() };
+        let Some(rule) = rule else { return self.verify_log() };
         let SystemEvent { key, event_type, data, .. } = Change::Declared(rule).event(None);
         let events = vec![NewEvent::new(ids::declared(&self.name, &data), event_type, key, data)];
         let request = self.questions.ask(Purpose::Declaration(index), self.now.monotonic);

@@ -166,6 +166,10 @@ impl AnyInstance {
                 self.await_view_advance(waiter);
                 "waits".to_owned()
             }
+            Err(Interrupt::Failed(reason)) if ran.needs_dropped_type() => {
+                self.return_delivery(position, token, &reason);
+                "waits".to_owned()
+            }
             Err(Interrupt::Failed(_)) if may_be_stale && self.refetch_stale(event, &ran, waiter) => "waits".to_owned(),
             Err(Interrupt::Failed(reason)) => {
                 let reason = self.with_skip_advice(reason, position, &ran);
@@ -311,7 +315,7 @@ impl AnyInstance {
         // The log's event may lack forgotten values that this copy has, so it is read from there.
         if taken && self.personal.may_lack_values(&event.event_type) {
             self.fetches.want(&event.key, None);
-        } else if taken {
+        } else if taken || self.dropped.blocks_key(&event) {
             self.apply(&event, How::Produced);
         } else {
             self.states.advance(&event.key, event.version);
@@ -391,7 +395,7 @@ impl AnyInstance {
             if let Some(open) = self.deliveries.get_mut(position) {
                 open.wake_at = now + half;
             }
-            self.send(Extend { position, token });
+            self.send(Extend::new(position, token));
         }
     }
 }

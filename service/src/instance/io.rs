@@ -101,7 +101,7 @@ pub trait Machine: Send {
     fn outsides(&self) -> Vec<ServiceName> {
         Vec::new()
     }
-    /// [How long](crate::Service::key_lifetime) this outside remembers an idempotency key.
+    /// [How long](crate::Service::key_lifetime) this outside remembers an idempotency key. `None` if the service has not said.
     fn key_lifetime(&self, outside: &ServiceName) -> Option<std::time::Duration> {
         let _ = outside;
         None

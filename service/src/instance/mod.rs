@@ -16,7 +16,7 @@
 //! | `questions` | the numbered requests to the bus that await a reply |
 //! | `states`, `fetches` | the states in memory; bringing one up to its head |
 //! | `forms` | events in their current form; keys that an unreadable event blocks |
-//! | `dropped` | keys that hold a type which their entity has dropped |
+//! | `dropped` | keys that hold a type which another release folds |
 //! | `panics` | what becomes of a panic in the service's code |
 //! | `queries`, `pages` | whole keys and single pages, read for a handler |
 //! | `context`, `decision`, `ids` | what a handler sees; what becomes of what it read and emitted; derived ids |
@@ -365,9 +365,6 @@ impl AnyInstance {
         if purpose == Purpose::Identity {
             return self.on_witness_page(&page);
         }
-        if purpose == Purpose::TakenTypes {
-            return self.on_taken_types(&page);
-        }
         // Every page is in the log's order.
         if let Some(last) = page.events.last() {
             self.identity.record_seen(last);
@@ -387,11 +384,7 @@ impl AnyInstance {
             Purpose::Forgettings { is_first } => self.on_forgettings_page(Some(&page), is_first),
             Purpose::Refolding => self.on_refolding_page(&page),
             Purpose::Proof => self.on_proof_page(&page),
-            Purpose::Identity
-            | Purpose::TakenTypes
-            | Purpose::Publish(_)
-            | Purpose::Declaration(_)
-            | Purpose::TickReport(_) => {}
+            Purpose::Identity | Purpose::Publish(_) | Purpose::Declaration(_) | Purpose::TickReport(_) => {}
         }
     }
 
@@ -549,7 +542,10 @@ impl Machine for AnyInstance {
     }
 
     fn key_lifetime(&self, outside: &ServiceName) -> Option<std::time::Duration> {
-        self.service.key_lifetime(outside)
+        match self.service.key_lifetime(outside) {
+            Some(crate::service::KEY_LIFETIME_UNSTATED) => None,
+            stated => stated.or(Some(dacapo_core::call::FOR_EVER)),
+        }
     }
 
     fn holds_unauthorized(&self, outside: &ServiceName) -> bool {

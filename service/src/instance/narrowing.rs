@@ -2,7 +2,8 @@
 //!
 //! A state depends only on the types that are folded, so the expectation or guard that follows from reading it is limited to
 //! those. A key stays *whole*, so that every type counts, if the run has asked for its version, has guarded it, or has named an
-//! expectation for it. All keys stay whole if the run has read events or a view, which may show other types.
+//! expectation for it. All keys stay whole if the run has read events or a view, which may show other types; but not those
+//! that a script has only read.
 
 use std::collections::BTreeSet;
 
@@ -15,6 +16,8 @@ use super::{AnyInstance, context::HandlerRun, decision::Batch};
 pub(super) struct Narrowing {
     /// The keys on which events of every type count.
     pub(super) whole: BTreeSet<Key>,
+    /// The keys that a script guards only because it has read their states.
+    only_read: BTreeSet<Key>,
     /// The types from which the run's states and view are folded, if it has named them.
     folded: Option<Vec<EventType>>,
 }
@@ -24,14 +27,15 @@ impl AnyInstance {
     pub(super) fn to_batch(&self, ran: &HandlerRun, ids: impl IntoIterator<Item = EventId>) -> Result<Batch, String> {
         let batch = Batch::of(ran, ids, self.config.planted).check_limits()?;
         let may_know_other_types = !ran.queried.is_empty() || (ran.viewed && ran.narrowing.folded.is_none());
-        if may_know_other_types || self.dropped.needs_whole_keys() {
+        if self.dropped.needs_whole_keys() {
             return Ok(batch);
         }
         let expected =
             batch.events.iter().filter(|event| event.expectation != Expectation::Any).map(|event| &event.key);
         let demanded = expected.chain(batch.guards.iter().map(|guard| &guard.key));
         let is_implied = |key: &&Key| ran.reads.contains_key(*key) && !ran.narrowing.whole.contains(*key);
-        let keys: Vec<Key> = demanded.filter(is_implied).cloned().collect();
+        let is_narrow = |key: &&Key| !may_know_other_types || ran.narrowing.only_read.contains(*key);
+        let keys: Vec<Key> = demanded.filter(is_implied).filter(is_narrow).cloned().collect();
         if keys.is_empty() {
             return Ok(batch);
         }
@@ -69,5 +73,13 @@ impl<State: Default> super::Context<'_, State> {
     /// Names the types from which states and view are folded. Pass `None` if this run has read a value made from other types.
     pub(crate) fn set_folded_types(&mut self, types: Option<Vec<EventType>>) {
         self.ran.narrowing.folded = types;
+    }
+
+    /// Guards a key against events of those types, if this run has read its state.
+    pub(crate) fn guard_if_read(&mut self, key: Key) {
+        if self.ran.reads.contains_key(&key) {
+            self.ran.guarded.insert(key.clone());
+            self.ran.narrowing.only_read.insert(key);
+        }
     }
 }

@@ -32,8 +32,6 @@ pub(super) enum Purpose {
     Forgettings { is_first: bool },
     /// A page of a key that the view folds again.
     Refolding,
-    /// The types that the releases of the service have taken.
-    TakenTypes,
     /// The report of a failed tick, by the index of its timer.
     TickReport(usize),
     /// A page of `reconcile`.

@@ -411,6 +411,10 @@ impl AnyInstance {
             _ if self.waits_its_turn(Waiter::Request(id), &ran, false) => return,
             (None, Err(Interrupt::Unread(key))) => return self.want_events(&key, Waiter::Request(id)),
             (None, Err(Interrupt::Behind)) => return self.await_view_advance(Waiter::Request(id)),
+            (None, Err(Interrupt::Failed(reason))) if ran.needs_dropped_type() => {
+                self.queries.forget(&ran.queried);
+                return self.respond(id, Response::error(503, &reason));
+            }
             (None, Err(Interrupt::Failed(reason))) => Response::error(500, &reason),
             (None, Ok(response)) => response,
         };

@@ -84,6 +84,8 @@ pub(super) struct Connection {
     pub(super) is_early: bool,
     /// Its `hello` says that it is a courier, and asks for pauses.
     pub(super) is_courier: bool,
+    /// Its `hello` says that it notes the attempts of its calls.
+    pub(super) notes_attempts: bool,
     pub(super) link: Link,
     pub(super) attempts: u32,
     /// The number of the last ping.
@@ -92,7 +94,7 @@ pub(super) struct Connection {
 
 impl Connection {
     pub(super) fn new() -> Self {
-        Self { is_early: false, is_courier: false, link: Link::Idle, attempts: 0, nonce: 0 }
+        Self { is_early: false, is_courier: false, notes_attempts: false, link: Link::Idle, attempts: 0, nonce: 0 }
     }
 
     pub(super) fn session(&self) -> Option<&Session> {
@@ -148,7 +150,9 @@ impl AnyInstance {
             incarnation: self.config.incarnation,
             types: self.types.clone(),
             moves: self.service.instead(),
+            folds: self.dropped.known.folds(),
             start: self.traced_start(),
+            is_start_stated: self.service.is_start_stated(),
             credit: self.config.credit,
             bearer: self.config.bearer.clone(),
             capabilities: Capabilities {
@@ -156,7 +160,7 @@ impl AnyInstance {
                 pauses: self.connection.is_courier,
                 courier: self.connection.is_courier,
                 retry_parked: self.service.retries_parked(),
-                list_types: self.dropped.known.has_enums,
+                notes_attempts: self.connection.notes_attempts,
             },
         };
         self.send(hello);
@@ -224,7 +228,8 @@ impl AnyInstance {
         }
     }
 
-    fn on_welcome(&mut self, welcome: Welcome) {
+    fn on_welcome(&mut self, mut welcome: Welcome) {
+        self.learn_folds(&welcome.folded.take().unwrap_or_default());
         let now = self.now.monotonic;
         let (resumed, ready) = (false, false);
         let mut session = Session { welcome, received_at: now, sent_at: now, ping_at: now, resumed, ready };

@@ -111,6 +111,7 @@ impl Rig {
                 heartbeat_deadline_ms: 5_000,
                 delivery_deadline_ms: 30_000,
                 credit: 64,
+                folded: None,
             }),
             ToBus::Read(Read { request, what: ReadWhat::Key { key, after, .. } }) => {
                 let rest = &self.log[after.0 as usize..];

@@ -1,9 +1,9 @@
 //! Calls a script's listeners, routes and timers: builds their arguments, and converts what they return.
 
-use std::{collections::BTreeSet, sync::PoisonError};
+use std::collections::BTreeSet;
 
 use dacapo_core::{
-    CorrelationId, Event, Key, NewEvent, WallTime,
+    CorrelationId, Event, Key, WallTime,
     digest::digest_of,
     invocation::{self, Kind},
     recorded::path_of,
@@ -15,7 +15,6 @@ use serde_json::Value;
 use super::{
     LuaService, LuaState,
     numbers::CounterChange,
-    old::HINT,
     registered::Handler,
     run::{CallKind, Demand, Run, SentEvent},
     stack::ValueRef,
@@ -32,6 +31,8 @@ use crate::timer::ROUTE_PREFIX;
 pub(super) struct Intent {
     pub(super) sends: Vec<SentEvent>,
     pub(super) guards: BTreeSet<Key>,
+    /// The names that `redis:get` has read. Those that are states of keys are guarded too.
+    pub(super) reads: BTreeSet<String>,
     pub(super) numbers: Vec<CounterChange>,
 }
 
@@ -43,12 +44,20 @@ impl Intent {
     }
 
     pub(super) fn of(run: &Run) -> Self {
-        Self { sends: run.sends.clone(), guards: run.guards.clone(), numbers: run.numbers.values().cloned().collect() }
+        let (sends, guards, reads) = (run.sends.clone(), run.guards.clone(), run.guarded_reads.clone());
+        Self { sends, guards, reads, numbers: run.numbers.values().cloned().collect() }
+    }
+
+    /// That of a listener. It sees the key of its event as of that event or later, so reading that key demands nothing.
+    pub(super) fn of_listener(run: &Run, handled: &Event) -> Self {
+        let mut intent = Self::of(run);
+        intent.reads.remove(handled.key.as_str());
+        intent
     }
 }
 
 impl LuaService {
-    /// Begins a decision of a script that is not of the old platform. Reads add no guards, and only rebuild handlers fold states.
+    /// Begins a decision of a script that is not of the old platform. Its intent names the guards, and only rebuild handlers fold states.
     pub(super) fn begin_decision(&self, context: &mut Context<'_, LuaState>) {
         let registered = &self.vm.registered;
         // An empty list would stand for every type.
@@ -66,6 +75,13 @@ impl LuaService {
         event.source.as_str() == self.name.as_str() && !event.id.as_str().starts_with(timer::ID_PREFIX)
     }
 
+    /// Notes the long numbers that a call receives. The old platform rounded them.
+    fn note_numbers(&self, run: &mut Run, json: &str) {
+        if !self.is_old {
+            run.long_numbers.note(json);
+        }
+    }
+
     /// Calls one handler with an event as its arguments. `status` is given to a receipt listener, as its first argument.
     pub(super) fn call_handler(
         &self,
@@ -77,6 +93,7 @@ impl LuaService {
     ) -> CallOutcome<MultiValue> {
         let mut run = Run::new(doing, digest_of(salt::current(), event.id.as_str()), event.time);
         run.correlation = Some(event.correlation.clone());
+        self.note_numbers(&mut run, event.data.as_str());
         // For a story, the open invocation learns where the handler was registered.
         invocation::note(|open| match (doing, open.kind) {
             (CallKind::Listening, Kind::Delivery) => {
@@ -193,6 +210,7 @@ impl LuaService {
         };
         let mut run = Run::new(CallKind::Answering, seed, now);
         run.idempotency_key.clone_from(&request.idempotency_key);
+        self.note_numbers(&mut run, &request.body);
         let outcome = self.vm.invoke(run, read, &handler.function, |lua| {
             let arguments = lua.create_table()?;
             for (name, text) in &request.parameters {
@@ -219,8 +237,11 @@ impl LuaService {
         let body = match body {
             LuaValue::Nil => String::new(),
             body => value::of_lua(self.vm.lua(), &body)
-                .map_err(|error| bad_return(&format!("a body that cannot be sent: {}", super::vm::message_of(&error))))?
-                .to_string(),
+                .map_err(|error| super::vm::message_of(&error))
+                .and_then(|body| outcome.run.long_numbers.write(&body))
+                .map_err(|why| bad_return(&format!("a body that cannot be sent: {why}")))?
+                .as_str()
+                .to_owned(),
         };
         Ok((Response { status, body, position: None }, outcome.run))
     }
@@ -238,6 +259,7 @@ impl LuaService {
                 Run::new(CallKind::Answering, digest_of(salt::current(), event.id.as_str()), context.now().wall);
             run.idempotency_key.clone_from(&inconsistent.request.idempotency_key);
             run.writes.clone_from(&all.writes);
+            self.note_numbers(&mut run, event.data.as_str());
             let outcome =
                 self.vm.invoke(run, &mut |asked| self.read_key(context, None, asked), &handler.function, |lua| {
                     let data: Value = event.data.to().map_err(mlua::Error::external)?;
@@ -246,25 +268,15 @@ impl LuaService {
                     ("inconsistent", event_type, key, correlation, value::to_lua(lua, &data)?).into_lua_multi(lua)
                 });
             outcome.result.map_err(to_interrupt)?;
-            self.warn_if_sent_blindly(event, &outcome.run);
+            let is_sent_again = |sent: &SentEvent| sent.event_type == event.event_type && sent.key == event.key;
+            if outcome.run.reads.is_empty() && outcome.run.sends.iter().any(is_sent_again) {
+                // That would bypass the route's checks. With nothing in the event's place, the route runs again.
+                return Ok(Intent::default());
+            }
             all.extend(outcome.run);
         }
         all.take_numbers();
         Ok(Intent::of(&all))
-    }
-
-    /// Warns if a receipt listener resends a refused event without reading anything, which bypasses its route's checks.
-    fn warn_if_sent_blindly(&self, refused: &NewEvent, run: &Run) {
-        let NewEvent { event_type, key, .. } = refused;
-        let again = run.sends.iter().find(|sent| sent.event_type == *event_type && sent.key == *key);
-        let Some(SentEvent { line, .. }) = again.filter(|_| run.reads.is_empty()) else { return };
-        if self.warnings.lock().unwrap_or_else(PoisonError::into_inner).is_new(&format!("{line} {event_type}")) {
-            tracing::warn!(
-                target: "lua",
-                "{line}: the receipt listener sends a refused {event_type} again without looking at {key}, so what the \
-                 route has checked, such as a balance, may not hold; leave the listener out, or decide again in it; {HINT}"
-            );
-        }
     }
 }
 

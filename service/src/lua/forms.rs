@@ -41,7 +41,8 @@ impl LuaService {
     pub(super) fn call_form(&self, event: &Event) -> Result<Data, String> {
         let Some(form) = self.vm.registered.forms.get(&event.event_type) else { return Ok(event.data.clone()) };
         let stored: Value = event.data.to().map_err(|error| error.to_string())?;
-        let run = Run::new(CallKind::Judging, digest_of(0, event.id.as_str()), event.time);
+        let mut run = Run::new(CallKind::Judging, digest_of(0, event.id.as_str()), event.time);
+        run.long_numbers.note(event.data.as_str());
         let read_error =
             || Interrupt::Failed(format!("the form at {} reads state, but may depend on its event alone", form.line));
         let called = self.vm.invoke(run, &mut |_| Err(read_error()), &form.function, |lua| {
@@ -59,7 +60,7 @@ impl LuaService {
         match formed {
             _ if formed == stored => Ok(event.data.clone()),
             Value::Null | Value::Bool(false) => Err(format!("the form at {} returns no data", form.line)),
-            _ => Ok(Data::of(&formed)),
+            _ => called.run.long_numbers.write(&formed).map_err(|why| format!("{}: {why}", form.line)),
         }
     }
 

@@ -13,7 +13,7 @@
 //! | `service`, `machine` | the script as a [`Service`](crate::Service); timers |
 //! | `awaited` | the event that a request of a workload waits for |
 //! | `forms` | old forms of events |
-//! | `numbers` | counting, so that each number is given once |
+//! | `numbers`, `long_numbers` | counting, so that each number is given once; digits that Lua cannot hold |
 //! | `old` | scripts of the old platform, whose listeners and routes write the state |
 //! | `checks`, `sent_from` | checks of a script's determinism; the line that sent an event |
 //! | `declared` | workflows and invariants declared by a table; the absent fields that invariants read |
@@ -48,6 +48,7 @@ mod http;
 mod judging;
 mod late;
 mod limits;
+mod long_numbers;
 mod machine;
 mod memo;
 mod numbers;

@@ -51,10 +51,10 @@ pub(super) struct OutsideOptions {
 #[derive(Debug, Default)]
 pub(super) struct Registrations {
     pub(super) name: Option<ServiceName>,
-    pub(super) start: Start,
+    pub(super) start: Option<Start>,
     /// Where `bus:register` was called.
     pub(super) caller: super::caller::Caller,
-    pub(super) retries_parked: bool,
+    pub(super) leaves_parked: bool,
     pub(super) listeners: BTreeMap<EventType, Handler>,
     pub(super) rebuilds: BTreeMap<EventType, Handler>,
     pub(super) receipts: BTreeMap<EventType, Handler>,

@@ -12,7 +12,7 @@ use std::{
 use dacapo_core::{CorrelationId, Data, EventType, Key, WallTime, digest::digest_of};
 use serde_json::Value;
 
-use super::{caller::Caller, gathered::Writes, numbers::CounterChange};
+use super::{caller::Caller, gathered::Writes, long_numbers::LongNumbers, numbers::CounterChange};
 use crate::service::Interrupt;
 
 /// The kind of function that is being called, which determines what it may do.
@@ -88,6 +88,8 @@ pub(super) struct Run {
     pub(super) writes: BTreeMap<String, ValueWrite>,
     /// The names that it read without having written them before.
     pub(super) reads: BTreeSet<String>,
+    /// Those of them that `redis:get` has read.
+    pub(super) guarded_reads: BTreeSet<String>,
     /// The counters that it incremented, each with its value before that.
     pub(super) counted: BTreeMap<String, i64>,
     /// The changes of those counters that go into its commit.
@@ -99,6 +101,7 @@ pub(super) struct Run {
     pub(super) idempotency_key: Option<String>,
     /// The result of the last read of a state.
     pub(super) last_read: Option<Arc<Value>>,
+    pub(super) long_numbers: LongNumbers,
     pub(super) stop: Option<Stop>,
     pub(super) instructions: u64,
     /// The time of the monotonic clock, in microseconds, by which the call must have ended.
@@ -121,12 +124,14 @@ impl Run {
             correlation: None,
             writes: BTreeMap::new(),
             reads: BTreeSet::new(),
+            guarded_reads: BTreeSet::new(),
             counted: BTreeMap::new(),
             numbers: BTreeMap::new(),
             sends: Vec::new(),
             guards: BTreeSet::new(),
             idempotency_key: None,
             last_read: None,
+            long_numbers: LongNumbers::default(),
             stop: None,
             instructions: 0,
             deadline_us: None,
@@ -145,6 +150,7 @@ impl Run {
         self.writes.extend(later.writes);
         self.sends.extend(later.sends);
         self.guards.extend(later.guards);
+        self.guarded_reads.extend(later.guarded_reads);
     }
 
     /// Returns the written values, without their lines.

@@ -43,7 +43,7 @@ use super::{
 use crate::bookkeeping::SCRIPT_COUNTED;
 use crate::form::Unreadable;
 use crate::instance::ids::RequestIdentity;
-use crate::service::{Checkpoint, Context, Inconsistent, Interrupt, Request, Response, Route, Service};
+use crate::service::{Checkpoint, Context, Inconsistent, Interrupt, Method, Request, Response, Route, Service};
 use crate::timer::{Tick, Timer};
 
 /// How a script is run.
@@ -369,7 +369,7 @@ impl Service for LuaService {
                 .listen_without_state(event, context)
                 .inspect_err(|error| self.report(error, Some(event), context))?
         {
-            return self.send(Intent::of(&run), event.id.as_str(), context);
+            return self.send(Intent::of_listener(&run, event), event.id.as_str(), context);
         }
         let mut visible = self.visible_state_or_report(event, context)?;
         let run = self
@@ -379,7 +379,7 @@ impl Service for LuaService {
             repeating(|| self.check_call(event, &visible, &run, context));
         }
         self.hold_writes(event, &run);
-        self.send(Intent::of(&run), event.id.as_str(), context)
+        self.send(Intent::of_listener(&run, event), event.id.as_str(), context)
     }
 
     fn settled(&self, position: Position) {
@@ -508,7 +508,11 @@ impl Service for LuaService {
             let again = checks::diff_route_rerun(request.route, &answered, &again);
             checks::record(self, context, Position::ZERO, [(Check::SecondCall, again), (Check::Errors, None)]);
         }
-        let (response, intent) = answered;
+        let (response, mut intent) = answered;
+        if request.method == Method::Get && intent.sends.is_empty() {
+            // It decides nothing.
+            intent.reads.clear();
+        }
         if response.status < 400 {
             self.send(intent, &self.cause_of(request), context)?;
         } else {
@@ -529,11 +533,16 @@ impl Service for LuaService {
 
     fn start(&self) -> crate::Start {
         dacapo_core::invocation::note(|open| open.stack = self.vm.registered.caller.stack(self.script()));
-        self.vm.registered.start
+        self.vm.registered.start.unwrap_or_default()
+    }
+
+    fn is_start_stated(&self) -> bool {
+        // A script of the old platform can neither state its start nor make calls.
+        self.vm.registered.start.is_some() || self.is_old
     }
 
     fn retries_parked(&self) -> bool {
-        self.vm.registered.retries_parked
+        !self.vm.registered.leaves_parked
     }
 
     fn retired(&self) -> Vec<EventType> {
@@ -541,7 +550,8 @@ impl Service for LuaService {
     }
 
     fn known_types(&self) -> crate::KnownTypes {
-        crate::KnownTypes::of(self, self.vm.registered.rebuilds.keys().cloned().collect())
+        let folded = self.vm.registered.rebuilds.keys().filter(|_| !self.is_old);
+        crate::KnownTypes::of(self, folded.cloned().collect())
     }
 
     fn instead(&self) -> Vec<crate::Instead> {
@@ -553,7 +563,8 @@ impl Service for LuaService {
     }
 
     fn key_lifetime(&self, outside: &ServiceName) -> Option<std::time::Duration> {
-        self.vm.registered.outside_options.get(outside)?.key_lifetime
+        let stated = self.vm.registered.outside_options.get(outside).and_then(|options| options.key_lifetime);
+        stated.or(Some(crate::service::KEY_LIFETIME_UNSTATED))
     }
 
     fn holds_unauthorized(&self, outside: &ServiceName) -> bool {

@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use dacapo_core::{
-    CorrelationId, Event, EventId, EventType, Key, NewEvent, Position, Source, Version, WallTime, trace::Check,
+    CorrelationId, Data, Event, EventId, EventType, Key, NewEvent, Position, Source, Version, WallTime, trace::Check,
 };
 use serde_json::{Value, json};
 
@@ -320,4 +320,29 @@ fn a_timer_for_a_key_is_checked_where_it_is_asked_for() {
     refused("bus:schedule('Due', 'k', {}, { at = os.time() * 1000 })", "check the unit");
     refused("bus:schedule('$Due', 'k', {}, { after = 1 })", "reserved for the bus");
     refused("bus:cancel('$k', 'Due')", "reserved for the bus");
+}
+
+#[test]
+fn a_long_number_that_a_script_passes_on_keeps_its_digits() {
+    let service = loaded(
+        r#"bus:register("shop") bus:outside("psp")
+        bus:add_form("Noted", function(data) return { id = data.old_id } end)
+        bus:add_event_listener("Noted", function(_, key, _, data)
+          if key == "saves" then redis:set(key, data) end
+          bus:send("Sent", key, true, nil, { data.id, json.decode("[0.123456789012345678901]")[1], json.encode(data.id) })
+          bus:schedule("Due", key, data, { after = 1 })
+          bus:call("psp", key, { answer = "Paid", path = "/", segments = { data.id }, json = data })
+        end)"#,
+    )
+    .unwrap();
+    let run_on = |key| {
+        let mut event = noted(&Key::of(key), 1);
+        event.data = Data::from_text(r#"{"old_id":18446744073709551557}"#).unwrap();
+        event.data = service.form(&event).unwrap();
+        service.call_listeners(Run::idle(), &event, &mut |_| Ok(None))
+    };
+    let sent: Vec<String> = run_on("k").unwrap().sends.iter().map(|it| it.data.as_str().to_owned()).collect();
+    assert_eq!(sent[0], r#"[18446744073709551557,0.123456789012345678901,"18446744073709551557"]"#);
+    assert_eq!(sent.iter().map(|it| it.matches("18446744073709551557").count()).collect::<Vec<_>>(), [2, 1, 2]);
+    assert!(run_on("saves").unwrap_err().to_string().contains("redis:set would round 18446744073709551557"));
 }

@@ -17,6 +17,7 @@ use super::{
     former::has_more_entries,
     forms::ANY_VALUE,
     gathered::{GatheredView, Writes},
+    long_numbers::has_long_number,
     memo::After,
     run::{CallKind, Demand, Run, SentEvent, ValueWrite},
     sent_from,
@@ -279,8 +280,10 @@ impl LuaService {
     ) -> Result<Option<Arc<Value>>, Interrupt> {
         if let Some(key) = name.strip_prefix(EVENTS_OF) {
             let Ok(key) = Key::new(key.to_owned()) else { return Ok(None) };
-            let events: Vec<Value> = context.events(&key)?.iter().map(|event| event_json(event)).collect();
-            return Ok(Some(Arc::new(Value::Array(events))));
+            let events = context.events(&key)?;
+            let parsed = events.iter().map(|event| event_json(event)).collect::<Value>();
+            let texts = events.iter().map(|it| it.data.as_str()).filter(|text| !self.is_old && has_long_number(text));
+            return Ok(Some(Arc::new(Value::Array(vec![parsed, texts.collect()]))));
         }
         context.viewing();
         self.require_complete(name, context)?;
@@ -323,7 +326,7 @@ impl LuaService {
     /// Puts the sent events into the batch. Where a version is expected, it is that of the key's state.
     pub(super) fn send(&self, left: Intent, cause: &str, context: &mut Context<'_, LuaState>) -> Result<(), Interrupt> {
         left.keep_whole(context);
-        let Intent { sends, guards, numbers } = left;
+        let Intent { sends, guards, reads, numbers } = left;
         for key in guards {
             // The version is that of the key's own state. The gathered values of the key must be just as new.
             self.checked_version(&key, context)?;
@@ -335,6 +338,9 @@ impl LuaService {
                 versions.insert(sent.key.clone(), self.checked_version(&sent.key, context)?);
             }
         }
+        // Gathered values have no state of a key behind them, and scripts of the old platform have only such values.
+        let states_read = reads.into_iter().filter(|_| !self.is_old).filter_map(|name| Key::new(name).ok());
+        states_read.filter(|key| !versions.contains_key(key)).for_each(|key| context.guard_if_read(key));
         for SentEvent { event_type, key, correlation, data, line, caller, .. } in sends {
             if self.settings.compares {
                 sent_from::record(&event_type, &key, &data, cause, &line);

@@ -8,11 +8,12 @@
 //! other keys.
 //!
 //! A refusal of a repeat does not prove that nothing happened; [`doubt`](super::doubt) has those rules. [`lateness`] says
-//! when a call is too old to be sent, [`broken`](super::broken) when a 2xx is requested again, and [`leaving`] how calls are
-//! given back.
+//! when a call is too old to be sent, [`broken`](super::broken) when a 2xx is requested again, [`leaving`] how calls are
+//! given back, and [`notes`] how attempts are written down.
 
 mod lateness;
 mod leaving;
+mod notes;
 
 use std::{
     collections::{BTreeMap, btree_map::Entry},
@@ -22,6 +23,7 @@ use std::{
 
 use dacapo_core::{
     Event, EventId, EventType, Key, Now, Position, ServiceName, Timestamp, Version,
+    call::FOR_EVER,
     digest::digest_of,
     personal::FORGOTTEN,
     planted::Bug,
@@ -29,7 +31,7 @@ use dacapo_core::{
     wire::{Credit, Events, FromBus, Notice, Read, ReadWhat},
 };
 
-use self::leaving::Leaving;
+use self::{leaving::Leaving, notes::NotedAttempt};
 use super::{
     Body, HeaderNames, Heard, Reply, Transport,
     broken::BrokenResponses,
@@ -116,6 +118,7 @@ pub struct Courier<T> {
     pace: Pace,
     hold: Hold,
     header_names: Arc<HeaderNames>,
+    /// `None` if its service has not stated one.
     key_lifetime: Option<Duration>,
     /// The planted bug `call-outlives-key`.
     ignores_key_lifetime: bool,
@@ -125,6 +128,8 @@ pub struct Courier<T> {
     open: BTreeMap<Position, Open>,
     /// The calls that were given back to the bus, with the ids of their events.
     paused: BTreeMap<Position, (EventId, Progress)>,
+    /// The attempts that wait until the bus has written them down, by their ids.
+    noted: BTreeMap<u64, NotedAttempt>,
     /// The number of attempts so far, which is also the id of the latest.
     attempts: u64,
     records: Vec<What>,
@@ -154,13 +159,14 @@ impl<T: Transport> Courier<T> {
             pace: Pace::default(),
             hold: Hold::Unauthorized,
             header_names: Arc::default(),
-            key_lifetime: None,
+            key_lifetime: Some(FOR_EVER),
             ignores_key_lifetime,
             clock: BusClock::default(),
             histories: Histories::default(),
             used_keys: UsedKeys::default(),
             open,
             paused,
+            noted: BTreeMap::new(),
             attempts: 0,
             records: Vec::new(),
             leaving: None,
@@ -169,10 +175,13 @@ impl<T: Transport> Courier<T> {
         }
     }
 
-    /// Sets [how long](crate::Service::key_lifetime) its outside remembers an idempotency key.
+    /// Sets [how long](crate::Service::key_lifetime) its outside remembers an idempotency key. With `None`, that is not
+    /// known, so a call that may have taken effect is held.
     #[must_use]
-    pub fn with_key_lifetime(self, lifetime: Option<Duration>) -> Self {
-        Self { key_lifetime: lifetime.filter(|_| !self.ignores_key_lifetime), ..self }
+    pub fn with_key_lifetime(mut self, lifetime: Option<Duration>) -> Self {
+        self.key_lifetime = if self.ignores_key_lifetime { Some(FOR_EVER) } else { lifetime };
+        self.instance.inner.set_notes_attempts(self.key_lifetime == Some(Duration::ZERO));
+        self
     }
 
     /// Sets the headers that its service names for the outside.
@@ -287,20 +296,15 @@ impl<T: Transport> Courier<T> {
             self.used_keys.cache_if_long(&open.event.key, uses);
         }
         let status = open.status.map(|(status, _)| status);
-        // Without a key lifetime, nothing would keep a late repeat from acting twice.
-        let is_new = |doubts: &Doubts| {
-            doubts.is_untried(&open.event) && !(open.has_own_key() && doubts.may_be_asked_again(&open.event))
-        };
-        let may_wait = self.key_lifetime.is_some() || self.instance.service().doubts.as_ref().is_some_and(is_new);
         let is_held = match self.hold {
             Hold::Nothing => false,
-            Hold::Unauthorized => status == Some(401) && may_wait,
+            Hold::Unauthorized => status == Some(401),
             Hold::Forbidden => matches!(status, Some(401 | 403)) || sent == SendStatus::LacksHeaders,
         };
         let is_unprocessed = status.map_or(sent != SendStatus::MaybeSent, |status| matches!(status, 425 | 429));
         let mut retry = match status {
             _ if is_held => Retry::Held,
-            _ if is_unprocessed && may_wait && open.may_renew_deadline(now) => Retry::Unprocessed,
+            _ if is_unprocessed && open.may_renew_deadline(now) => Retry::Unprocessed,
             // `AfterConflict` repeats the call, but keeps this status for the outcome if the deadline comes first.
             _ if retries_body => Retry::AfterConflict,
             Some(status) if open.call.is_final(status) => Retry::Never,
@@ -387,6 +391,7 @@ impl<T: Transport> Courier<T> {
             FromBus::Events(page) if page.notice() == Some(Notice::GiveBack) => self.is_recalled = true,
             FromBus::Events(page) if (READS_FROM..=READS_FROM + self.attempts).contains(&page.request) => {
                 let now = self.clock.now(now);
+                self.send_noted_attempts(now, page.request);
                 self.receive_history_page(now, page);
                 return self.on_earlier_calls(now, page);
             }
@@ -464,17 +469,18 @@ impl<T: Transport> Courier<T> {
             // In the order of the log, the retries of old calls could take every turn.
             ready.sort_by_key(|open| open.due);
         }
-        for (begun, open) in ready.into_iter().enumerate() {
-            if !self.pace.try_admit(now.monotonic, in_flight + begun) {
+        let mut begun = Vec::new();
+        for open in ready {
+            if !self.pace.try_admit(now.monotonic, in_flight + begun.len()) {
                 break;
             }
             if self.pace.is_limited() {
                 open.extend_deadline(now.monotonic.since(open.due));
             }
             self.attempts += 1;
-            let attempt = open.begin_attempt(self.attempts, now.monotonic, hurries, Arc::clone(&self.header_names));
-            self.transport.send(now, attempt);
+            begun.push(open.begin_attempt(self.attempts, now.monotonic, hurries, Arc::clone(&self.header_names)));
         }
+        self.send_attempts(now, begun);
     }
 }
 
@@ -486,6 +492,7 @@ impl<T: Transport> Machine for Courier<T> {
             input => self.instance.handle_input(now, input),
         }
         let bus_now = self.clock.now(now);
+        self.end_void_attempts(bus_now);
         self.poll_transport(bus_now);
         self.sync_with_deliveries(bus_now);
         self.hold_back_late_calls(now);
@@ -567,6 +574,14 @@ impl Service for CallService {
     }
 
     fn apply(&self, _: &Key, (): &mut (), _: &Event) {}
+
+    fn is_start_stated(&self) -> bool {
+        true
+    }
+
+    fn retries_parked(&self) -> bool {
+        false
+    }
 
     fn handle(&self, event: &Event, context: &mut Context<'_, ()>) -> Result<(), Interrupt> {
         let RequestedCall { call, answer } = event.data.to()?;

@@ -68,7 +68,6 @@ pub(super) struct Progress {
     /// `None` unless the earlier calls of its key were read.
     pub(super) earlier: Option<EarlierCalls>,
     pub(super) has_delayed_response: bool,
-    pub(super) has_warned: bool,
 }
 
 /// Whether an attempt that has ended is followed by another.
@@ -116,7 +115,6 @@ impl Open {
             last_failure: None,
             earlier: None,
             has_delayed_response: false,
-            has_warned: false,
         };
         let event = Arc::clone(event);
         Self {
@@ -266,6 +264,12 @@ impl Open {
         self.due = now + pause;
         self.progress.not_before = now + retry_after.min(pause);
         Next::Pause(pause)
+    }
+
+    /// How long a call waits that gets no attempt, since its key lifetime is not known.
+    pub(super) fn hold(&mut self) -> Duration {
+        self.progress.attempts = self.progress.attempts.saturating_add(1);
+        self.back_off()
     }
 
     /// The pause before the next attempt, which doubles each time. The shift is bounded so that it cannot overflow.

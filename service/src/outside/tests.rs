@@ -79,6 +79,7 @@ impl Rig {
             heartbeat_deadline_ms: hour_ms,
             delivery_deadline_ms: hour_ms,
             credit: 1,
+            folded: None,
         });
         rig.frame(Notice::PausesGranted.frame(Position::ZERO));
         rig
@@ -157,8 +158,15 @@ fn a_refusal_that_ignores_the_key_is_in_doubt_for_a_day_after_a_restore() {
     let (term, position) = (Term(2), Position::ZERO);
     for (hours, status, is_in_doubt) in [(23, 401, true), (23, 404, false), (25, 401, false)] {
         let mut doubts = Doubts::default();
-        let welcome =
-            Welcome { term, session: 1, position, heartbeat_deadline_ms: 1, delivery_deadline_ms: 1, credit: 1 };
+        let welcome = Welcome {
+            term,
+            session: 1,
+            position,
+            heartbeat_deadline_ms: 1,
+            delivery_deadline_ms: 1,
+            credit: 1,
+            folded: None,
+        };
         doubts.receive(Timestamp::ZERO, &welcome.into(), 1);
         let token = Token { term, session: 1, epoch: 1, attempt: 1 };
         let deliver = Deliver { token, previous: Version::ZERO, event: Arc::clone(&event) };

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use dacapo_core::ServiceName;
+use dacapo_core::{ServiceName, call::key_lifetime_missing};
 use tokio::sync::Notify;
 
 use crate::{
@@ -32,6 +32,9 @@ pub(super) fn build(
         let address = addresses.remove(outside.as_str()).ok_or(missing).map_err(error)?;
         let header_names = instance.header_names(outside);
         header_names.check().map_err(error)?;
+        if instance.key_lifetime(outside).is_none() {
+            tracing::warn!("{}", key_lifetime_missing(outside.as_str()));
+        }
         let pace = Pace::new(address.rate, address.at_once).map_err(error)?;
         let credit = config.credit.max(address.at_once.unwrap_or(0));
         let holds_forbidden = address.holds_forbidden;

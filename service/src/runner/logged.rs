@@ -4,13 +4,11 @@ use std::{collections::BTreeMap, time::Duration};
 
 use dacapo_core::{
     EventId, EventType, Key, Now, Position, ServiceName, Timestamp,
-    wire::{FromBus, Nack, Read, Start, ToBus},
+    wire::{FromBus, Nack, Start, ToBus},
 };
 
 use super::{
-    dropped_types::DroppedTypes,
     notices::{Notices, REQUEST},
-    old_events::OldEvents,
     passed_over::PassedOver,
 };
 use crate::{
@@ -38,13 +36,9 @@ struct Logger {
     delivered: BTreeMap<Position, (EventId, EventType, Key)>,
     /// Set while there is a session.
     notices: Option<Notices>,
-    /// Set if the service makes calls.
-    old_events: Option<OldEvents>,
     counts_passed_over: bool,
     /// Set if `counts_passed_over` is, and the service starts "now".
     passed_over: Option<PassedOver>,
-    /// Set if the service has states.
-    dropped_types: Option<DroppedTypes>,
     /// The routes of the open requests, if their failures are logged here.
     routes: Option<BTreeMap<u64, Route>>,
     /// When to log the progress next, while the instance reads the log.
@@ -54,14 +48,8 @@ struct Logger {
 
 impl LoggingMachine {
     pub(super) fn new(machine: Box<dyn Machine>, logs_failures: bool, counts_passed_over: bool) -> Self {
-        let old_events = (!machine.outsides().is_empty()).then(OldEvents::default);
-        let known = machine.known_types();
-        for sentence in known.unforgettable() {
-            tracing::warn!("{sentence}");
-        }
-        let dropped_types = known.has_states().then(|| DroppedTypes::new(known));
         let routes = logs_failures.then(BTreeMap::new);
-        Self { machine, logger: Logger { old_events, counts_passed_over, dropped_types, routes, ..Logger::default() } }
+        Self { machine, logger: Logger { counts_passed_over, routes, ..Logger::default() } }
     }
 }
 
@@ -69,16 +57,6 @@ impl Logger {
     /// Logs a frame from the bus. Returns whether it goes on to the machine, which it does not if it answers the logger's own read.
     fn receive(&mut self, frame: &FromBus) -> bool {
         if self.passed_over.as_mut().is_some_and(|passed_over| passed_over.receive(frame)) {
-            return false;
-        }
-        if let (Some(old_events), Some(service)) = (&mut self.old_events, &self.service)
-            && old_events.receive(service, frame)
-        {
-            return false;
-        }
-        if let (Some(dropped_types), Some(service)) = (&mut self.dropped_types, &self.service)
-            && dropped_types.receive(service, frame)
-        {
             return false;
         }
         // `notices` is `Some` while there is a session, and `REQUEST` is the id of its reads.
@@ -144,19 +122,14 @@ impl Logger {
         }
     }
 
-    /// Returns the next read that the logger itself needs, while there is a session.
-    fn read_if_due(&mut self) -> Option<Read> {
-        let notices_read = self.notices.as_mut()?.read_if_due(self.now);
-        notices_read
-            .or_else(|| self.old_events.as_mut()?.read_if_due(self.service.as_ref()?))
-            .or_else(|| self.dropped_types.as_mut()?.read_if_due(self.service.as_ref()?))
-    }
-
     /// Returns the next frame that the logger itself needs to send, while there is a session.
     fn frame_if_due(&mut self) -> Option<ToBus> {
         // Without a session there are no `notices`, and nothing is sent.
-        self.notices.as_ref()?;
-        self.read_if_due().map(ToBus::from).or_else(|| self.passed_over.as_mut()?.poll_frame())
+        self.notices
+            .as_mut()?
+            .read_if_due(self.now)
+            .map(ToBus::from)
+            .or_else(|| self.passed_over.as_mut()?.poll_frame())
     }
 
     fn end_request(&mut self, id: u64) -> Option<Route> {
@@ -171,7 +144,7 @@ impl Logger {
     }
 
     fn log_nack(&mut self, nack: &Nack) {
-        // The courier has logged why it pauses.
+        // The instance has logged why it pauses.
         if nack.pause.is_some() {
             self.delivered.remove(&nack.position);
             return;
@@ -221,15 +194,7 @@ impl Machine for LoggingMachine {
     }
 
     fn poll_output(&mut self) -> Option<Output> {
-        let output = match self.machine.poll_output() {
-            None => return Some(Output::Send(self.logger.frame_if_due()?)),
-            // This asks the bus to list the service's types in the log, where `DroppedTypes` reads them.
-            Some(Output::Send(ToBus::Hello(mut hello))) if self.logger.dropped_types.is_some() => {
-                hello.capabilities.list_types = true;
-                Output::Send(hello.into())
-            }
-            Some(output) => output,
-        };
+        let Some(output) = self.machine.poll_output() else { return Some(Output::Send(self.logger.frame_if_due()?)) };
         match &output {
             Output::Send(ToBus::Hello(hello)) => {
                 self.logger.service = Some(hello.service.clone());

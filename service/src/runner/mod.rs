@@ -18,13 +18,11 @@
 //! ```
 
 mod couriers;
-mod dropped_types;
 mod logged;
 mod mount;
 #[doc(hidden)]
 pub mod names;
 mod notices;
-mod old_events;
 mod passed_over;
 
 use std::{collections::BTreeMap, future::Future, io, pin::Pin, sync::Arc};

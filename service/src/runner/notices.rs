@@ -30,7 +30,7 @@ const VERSIONS_BACK: u64 = 16;
 #[derive(Debug, Clone)]
 pub(super) struct Notices {
     key: Key,
-    /// The end of the log at the `welcome`. The event there may be the change that the `hello` has made.
+    /// The end of the log at the `welcome`. The last two events may be the changes that the `hello` has made.
     from: Position,
     /// The version after which the next read starts.
     after: Version,
@@ -60,7 +60,7 @@ impl Notices {
     pub(super) fn log(&mut self, page: &Events, now: Timestamp) {
         let from = self.from;
         let new_events = page.events.iter().filter(|event| {
-            event.position > from || (event.position == from && event.event_type.as_str() == "$TypesChanged")
+            event.position > from || (event.position.next() >= from && event.event_type.as_str() == "$TypesChanged")
         });
         for notice in new_events.filter_map(|event| Notice::of(event)) {
             if notice.needs_action {

@@ -32,7 +32,6 @@ impl Schema {
     /// The schema of a service whose entities fold these enums.
     pub(super) fn from_folded(taken: Subscriptions) -> Self {
         let mut known = KnownTypes::default();
-        known.has_enums = true;
         for folded in taken.enums() {
             known.add(folded.prefix, (folded.types)());
             known.add_folded(folded.prefix, (folded.types)());
@@ -73,13 +72,13 @@ impl Schema {
         self.read_models.iter().map(|read_model| read_model.clone().limit_to_own_keys(&known)).collect()
     }
 
-    /// Returns the complete `KnownTypes`. Only here are all enums and rules known, so a strict service refuses to start here.
+    /// Returns the complete `KnownTypes`. Only here are all enums and rules known, so a service refuses to start here.
     pub(super) fn checked_types(&self) -> KnownTypes {
         let mut known = self.known.clone();
         known.taken.extend(self.taken.types());
         known.aliases = self.taken.enums().into_iter().map(|taken| taken.aliases).collect();
-        known.unforgettable = self.unforgettable_fields();
-        assert!(!known.is_strict || known.unforgettable.is_empty(), "{}", known.unforgettable.join("\n"));
+        let unforgettable = self.unforgettable_fields();
+        assert!(unforgettable.is_empty(), "{}", unforgettable.join("\n"));
         known
     }
 

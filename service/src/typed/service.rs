@@ -94,7 +94,7 @@ impl<E: Entities, C: Clone + Send + Sync + 'static> Typed<E, C> {
             replacements: Vec::new(),
             start: Start::Beginning,
             start_set_at: None,
-            retries_parked: false,
+            retries_parked: true,
             code: 1,
         }
     }
@@ -288,12 +288,11 @@ impl<E: Entities, C: Clone + Send + Sync + 'static> Typed<E, C> {
         self
     }
 
-    /// Refuses what may be a mistake. Otherwise the service only warns in its log, as do a rehearsal and a simulation.
+    /// Refuses what may be a mistake. Otherwise the service at most warns in its log.
     ///
     /// | what | then |
     /// |---|---|
-    /// | a key holds a type that another release takes and its entity lacks, as after a variant was renamed | whatever reads that key fails, until the type is a `#[serde(alias)]` or [retired](Self::retired) |
-    /// | a personal field could not be read once it is forgotten | the service panics at its start. Where only a value shows it, the step that emits it fails |
+    /// | a key holds a type that its entity lacks, and that the service takes for other keys, or took before the log recorded its folds | the key is refused, until the type is a `#[serde(alias)]` or [retired](Self::retired) |
     /// | an id's key has the longer prefix of another enum | a step refuses the id, and the shorter prefix passes over such keys |
     /// | an enum that it only emits could not read its own event | that step fails |
     pub fn strict(mut self) -> Self {
@@ -310,15 +309,21 @@ impl<E: Entities, C: Clone + Send + Sync + 'static> Typed<E, C> {
         self
     }
 
-    /// Where in the log it begins when it first registers. The default is the oldest event.
+    /// Where in the log it begins when it first registers. The default is the oldest event, with the calls for old events
+    /// held until an operator decides.
     #[track_caller]
     pub fn starting(self, start: Start) -> Self {
         Self { start, start_set_at: Some(Location::caller()), ..self }
     }
 
-    /// Has the bus [retry parked keys](Service::retries_parked) by itself.
+    /// Has the bus [retry parked keys](Service::retries_parked) by itself, which is the default.
     pub fn retry_parked(self) -> Self {
         Self { retries_parked: true, ..self }
+    }
+
+    /// Lets parked keys wait for `dacapo retry` instead.
+    pub fn leave_parked(self) -> Self {
+        Self { retries_parked: false, ..self }
     }
 
     /// Sets the [number](Service::code) to raise when an entity folds differently.
@@ -506,6 +511,10 @@ impl<E: Entities, C: Clone + Send + Sync + 'static> Service for Typed<E, C> {
     fn start(&self) -> Start {
         self.start_set_at.inspect(|place| record_definition(place));
         self.start
+    }
+
+    fn is_start_stated(&self) -> bool {
+        self.start_set_at.is_some()
     }
 
     fn retries_parked(&self) -> bool {

@@ -62,6 +62,15 @@ impl<'s, 'a, E: Entities, C> Step<'s, 'a, E, C> {
         Ok(self.context.state(self.service.checked_key(id)?)?.entities().entity(Seal))
     }
 
+    /// The entity of an id without a guard: its later events do not make the step run again.
+    #[track_caller]
+    pub fn state_unguarded<V: Events, const AT: usize>(&mut self, id: &Id<V>) -> Result<&'a E::Entity, Stop>
+    where
+        E: Folds<V, AT>,
+    {
+        Ok(self.context.state_unguarded(self.service.checked_key(id)?)?.entities().entity(Seal))
+    }
+
     /// The entities of many ids, in their order. Those that are not in memory are fetched together.
     #[track_caller]
     pub fn states<'i, V: Events, const AT: usize>(

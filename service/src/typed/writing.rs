@@ -6,7 +6,7 @@
 //! | is on a key of another enum, whose prefix is longer | if the service is strict. Otherwise it warns, once for each prefix |
 //! | would stop its key, as a type that the key's entity has dropped | if the service is strict |
 //! | is only emitted for others, and that its own enum cannot read back | if it is strict. Otherwise it warns, once for each type |
-//! | could not be read once its personal fields are forgotten | as in the row above |
+//! | could not be read once its personal fields are forgotten | always |
 
 use std::{fmt::Debug, sync::PoisonError};
 
@@ -79,9 +79,9 @@ impl Schema {
         Ok((event_type, data))
     }
 
-    /// Returns a warning for each personal field whose type accepts no placeholder.
+    /// Returns a sentence for each personal field whose type accepts no placeholder.
     pub(super) fn unforgettable_fields(&self) -> Vec<String> {
-        let mut warnings = Vec::new();
+        let mut sentences = Vec::new();
         for rule in &self.personal {
             let event_type = &rule.event_type;
             let enums = self.enums_with(event_type).into_iter().filter(|it| rule.applies_to(event_type, it.prefix));
@@ -90,7 +90,7 @@ impl Schema {
                     forgotten::accepts_no_placeholder(field, |it| (reader.try_read)(event_type, it))
                         && !is_upgraded_once_forgotten(reader, rule)
                 };
-                warnings.extend(rule.fields.iter().filter(is_hopeless).map(|field| {
+                sentences.extend(rule.fields.iter().filter(is_hopeless).map(|field| {
                     format!(
                         "the personal field `{field}` of {event_type} cannot be read once it is forgotten, which may \
                          stop its key; {UNFORGETTABLE_ADVICE}"
@@ -98,16 +98,14 @@ impl Schema {
                 }));
             }
         }
-        warnings
+        sentences
     }
 
     fn check_readable_once_forgotten(&self, own: AnyEnum, key: &Key, content: Content<'_>) -> Result<(), String> {
         let event_type = content.event_type;
         let rules = self.personal.iter().filter(|rule| rule.applies_to(event_type, key.as_str()));
         let fields: Vec<&str> = rules.flat_map(|rule| &rule.fields).map(String::as_str).collect();
-        let warned_of = || self.warned_of.lock().unwrap_or_else(PoisonError::into_inner);
-        // The check is costly, and a service that is not strict has nothing to add once it has warned of this type.
-        if fields.is_empty() || (!self.known.is_strict && warned_of().contains(event_type.as_str())) {
+        if fields.is_empty() {
             return Ok(());
         }
         let unreadable_without = |fields: &[&str]| {
@@ -119,8 +117,10 @@ impl Schema {
         }
         let culprit = fields.iter().find(|field| unreadable_without(&[**field]).is_some());
         let field = culprit.map_or_else(|| fields.join("`, `"), |field| (*field).to_owned());
-        let why = format!("its personal field `{field}` cannot be read once it is forgotten; {UNFORGETTABLE_ADVICE}");
-        self.refuse_or_warn(event_type, &why)
+        Err(format!(
+            "{event_type} is not written, since its personal field `{field}` cannot be read once it is forgotten; \
+             {UNFORGETTABLE_ADVICE}"
+        ))
     }
 
     fn refuse_or_warn(&self, event_type: &EventType, why: &str) -> Result<(), String> {

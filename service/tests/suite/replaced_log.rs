@@ -95,6 +95,7 @@ impl Played {
                 heartbeat_deadline_ms: 5_000,
                 delivery_deadline_ms: 30_000,
                 credit: 64,
+                folded: None,
             }),
             ToBus::Read(Read { request, what: ReadWhat::Key { key, after, types } }) => {
                 let of_key = self.log.iter().filter(|event| event.key == key);

@@ -28,7 +28,7 @@ type State = Account | boolean;
 /** Unlike a refusal it is not remembered, so the same request may succeed later. */
 class NotYet extends Error {}
 
-const service = new Service<State, Events>("accounts", () => false, { retryParked: true });
+const service = new Service<State, Events>("accounts", () => false);
 
 service.fold(["AccountCreationRequest", "AcceptedTransaction", "RejectedTransaction"], () => true);
 service.fold("AccountCreated", (state, { data }) => state || { owner: data.user, name: data.name, balance: 0, entries: [], entries_before: 0 });

@@ -22,7 +22,17 @@ import { type Event, markOf } from "./events.js";
 import { type Frame, GIVE_BACK, PAUSES_GRANTED } from "./frames.js";
 import { CALL_REQUESTED, FACT, digest } from "./ids.js";
 import { Instance, type Options } from "./instance.js";
-import { AGE_TO_WARN_MS, type CallEvent, Histories, KEY_FORGOTTEN, firstPossibleEffect, responseDelayMs, usablePartMs } from "./key-lifetime.js";
+import {
+  type CallEvent,
+  FOR_EVER_MS,
+  Histories,
+  KEY_FORGOTTEN,
+  LIFETIME_MISSING,
+  firstPossibleEffect,
+  lineToAdd,
+  responseDelayMs,
+  usablePartMs,
+} from "./key-lifetime.js";
 import { type Delivery, Pause } from "./lanes.js";
 import type { Settings } from "./link.js";
 import type { Outside, Reply } from "./outside.js";
@@ -42,6 +52,8 @@ const ATTEMPTS_KEPT_MAX = 1024;
 // Beyond so many calls, the progress of one is derived from its next delivery, as after a restart.
 const PROGRESS_KEPT_MAX = 16_384;
 
+const NOT_WRITTEN_DOWN: Reply = { body: "", error: "the bus has not written the attempt down", retryAfterMs: 0, sent: "no" };
+
 /** How far a call has come. Times are on the monotonic clock. */
 class Progress {
   failures = 0;
@@ -55,7 +67,6 @@ class Progress {
   /** The times of the calls that it repeats, by the bus's clock. Undefined unless they were read. */
   earlier?: number[];
   hasDelayedResponse = false;
-  hasWarned = false;
   /** From the commit to the end of its last wait for credentials, or for a provider that has processed nothing. The deadline is so much later. */
   private heldForMs = 0;
 
@@ -121,6 +132,11 @@ export class Courier extends Instance<null> {
     });
   }
 
+  override start(): Promise<void> {
+    if (this.outside.keyLifetimeMs === undefined) this.settings.warn(lineToAdd(this.outside.name));
+    return super.start();
+  }
+
   override async stop(): Promise<void> {
     this.recall.leave();
     await super.stop();
@@ -129,7 +145,7 @@ export class Courier extends Instance<null> {
   }
 
   protected override hello(): object {
-    return { ...super.hello(), pauses: true, courier: true };
+    return { ...super.hello(), pauses: true, courier: true, notes_attempts: this.outside.keyLifetimeMs === 0 || undefined };
   }
 
   protected override async greet(): Promise<void> {
@@ -227,10 +243,9 @@ export class Courier extends Instance<null> {
   /** Whether the status of this reply is the call's response. */
   private async isLast(event: CallEvent, progress: Progress, reply: Reply): Promise<boolean> {
     const [{ status }, { doubt }] = [reply, progress];
-    if (this.isHeld(event, progress, reply) || !isFinal(event.data, status)) return false;
+    if (this.outside.holds(reply) || !isFinal(event.data, status)) return false;
     if (doubt.dependsOnEarlierCalls(status)) {
       doubt.isAskedAgain = await within(READ_MAX_MS, () => new Unanswered(), (late) => this.isAskedAgain(event, late)).catch(() => true);
-      if (this.isHeld(event, progress, reply)) return false;
     }
     if (!doubt.retriesConflict(status)) return true;
     // The outside may be busy with an earlier attempt.
@@ -250,8 +265,8 @@ export class Courier extends Instance<null> {
   /** Returns the outcome instead, if there can be no other attempt. */
   private async waitToRepeat(event: CallEvent, progress: Progress, reply: Reply, signal: AbortSignal): Promise<Outcome | undefined> {
     const { expiry_ms = Infinity } = event.data.call;
-    const isHeld = this.isHeld(event, progress, reply);
-    const isRenewed = isHeld || this.renewsDeadline(event, progress, reply);
+    const isHeld = this.outside.holds(reply);
+    const isRenewed = isHeld || this.renewsDeadline(event, reply);
     if (isHeld) progress.lastFailure += ", held until the credentials work";
     const atLeastMs = isHeld ? Math.min(reply.retryAfterMs, HELD_PAUSE_MAX_MS) : reply.retryAfterMs;
     const [failed, why] = [`a call of ${this.source} for ${event.key} failed`, progress.lastFailure];
@@ -271,22 +286,12 @@ export class Courier extends Instance<null> {
     await this.pause(progress, waitMs, why, signal);
   }
 
-  private isHeld(event: CallEvent, progress: Progress, reply: Reply): boolean {
-    return this.outside.holds(reply, this.mayWait(event, progress));
-  }
-
-  /** Whether a call may be repeated days later. Without a key lifetime, only one whose key is certainly unused may. */
-  private mayWait(event: CallEvent, { doubt }: Progress): boolean {
-    const mayBeAskedAgain = hasOwnKey(event) && doubt.isAskedAgain === undefined;
-    return this.outside.keyLifetimeMs !== undefined || (doubt.isUntried && !mayBeAskedAgain);
-  }
-
   /** An attempt that cannot have acted uses up no default deadline, for up to 30 days. */
-  private renewsDeadline(event: CallEvent, progress: Progress, { status, sent, retryAfterMs }: Reply): boolean {
+  private renewsDeadline(event: CallEvent, { status, sent, retryAfterMs }: Reply): boolean {
     const isUnprocessed = status === 425 || status === 429 || sent !== "perhaps";
     const isDefault = event.data.call.deadline_ms === DEFAULT_DEADLINE_MS || event.attributes?.[DEFAULT_DEADLINE] !== undefined;
     const isInTime = this.busClock.ageMs(event) + retryAfterMs < WAIT_MS_MAX;
-    return isUnprocessed && isDefault && isInTime && this.mayWait(event, progress);
+    return isUnprocessed && isDefault && isInTime;
   }
 
   private async pause(progress: Progress, ms: number, why: string, signal: AbortSignal): Promise<void> {
@@ -327,7 +332,7 @@ export class Courier extends Instance<null> {
   }
 
   private async readEarlierCalls(event: CallEvent, progress: Progress, signal: AbortSignal): Promise<void> {
-    if (this.outside.keyLifetimeMs === undefined || progress.doubt.isAskedAgain === false) return;
+    if ((this.outside.keyLifetimeMs ?? 0) >= FOR_EVER_MS || progress.doubt.isAskedAgain === false) return;
     if (!hasOwnKey(event)) return;
     progress.earlier ??= (await this.repeated(() => this.histories.of(event, signal), signal)).before(event);
   }
@@ -336,24 +341,21 @@ export class Courier extends Instance<null> {
   private isKeyForgotten(event: CallEvent, progress: Progress): boolean {
     const [now, { keyLifetimeMs }] = [this.busClock.now(), this.outside];
     const first = firstPossibleEffect(event, progress.doubt.mayHaveActed, progress.earlier ?? []);
-    const forgottenAt = first + usablePartMs(keyLifetimeMs ?? Infinity, event);
+    const forgottenAt = first + usablePartMs(keyLifetimeMs ?? 0, event);
     const tooLateAt = Math.min(forgottenAt, event.time / 1000 + (event.data.call.expiry_ms ?? Infinity));
     if (now < tooLateAt && tooLateAt <= this.busClock.atTheLatest()) {
       this.busClock.askAgain(event);
       throw progress.pause(0, "the courier asks for the bus's time");
-    }
-    if (keyLifetimeMs === undefined && now - first >= AGE_TO_WARN_MS && !progress.hasWarned) {
-      progress.hasWarned = true;
-      this.settings.warn(
-        `a call of ${this.source} for ${event.key} is repeated that may have taken effect 20 hours ago or more. Many providers forget an ` +
-          "idempotency key after a day, and then act twice; set the external service's keyLifetimeMs",
-      );
     }
     return forgottenAt <= now;
   }
 
   private async endUnsent(event: CallEvent, progress: Progress, signal: AbortSignal): Promise<Outcome> {
     if (progress.brokenBodies.first) return progress.brokenBodies.first;
+    if (this.outside.keyLifetimeMs === undefined) {
+      progress.failures++;
+      throw progress.pause(Math.ceil(progress.nextPauseMs()), LIFETIME_MISSING);
+    }
     const leftMs = responseDelayMs(event, progress.earlier?.length ?? 0) - this.busClock.ageMs(event);
     if (leftMs > 0 && !progress.hasDelayedResponse) {
       progress.hasDelayedResponse = true;
@@ -363,11 +365,22 @@ export class Courier extends Instance<null> {
     return { body: "", error: `${KEY_FORGOTTEN}; an earlier attempt may have taken effect` };
   }
 
-  private begin({ id, data, attributes }: CallEvent, mark: string): Promise<Reply> {
+  /** The bus responds to a read when the note is durable. Before that, it takes the delivery back if it was not ours any more. */
+  private async isWrittenDown(event: Event): Promise<boolean> {
+    const delivery = this.lanes.deliveryOf(event);
+    if (!delivery) return false;
+    this.link.send({ ...delivery.frame("extend"), attempts: true });
+    const isDurable = await this.page(event.key, Number.MAX_SAFE_INTEGER, []).then(() => true, () => false);
+    return isDurable && this.lanes.deliveryOf(event) === delivery;
+  }
+
+  private begin(event: CallEvent, mark: string): Promise<Reply> {
+    const { id, data, attributes } = event;
     check(data);
     const key = data.call.request.idempotency_key || attributes?.[FACT] || digest([id], [1n, 2n]);
     const headers = withTrace(data.call.request.headers, attributes);
-    const attempt = this.outside.attempt({ ...data.call.request, headers, idempotency_key: key }, data.call.timeout_ms, this.settings.warn);
+    const send = () => this.outside.attempt({ ...data.call.request, headers, idempotency_key: key }, data.call.timeout_ms, this.settings.warn);
+    const attempt = this.outside.keyLifetimeMs === 0 ? this.isWrittenDown(event).then((is) => (is ? send() : NOT_WRITTEN_DOWN)) : send();
     if (this.attempts.set(mark, attempt).size > ATTEMPTS_KEPT_MAX) {
       const oldest = this.attempts.keys().next().value as string;
       this.attempts.delete(oldest);

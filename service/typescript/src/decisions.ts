@@ -169,7 +169,7 @@ export class Decisions<State> {
 
   private async write(step: OpenStep<State>, declined: Declined | undefined, asked: Asked): Promise<Decided | Declined | undefined> {
     const [{ source, hasPersonalFields: isPersonal }, { id, name, record, trace }] = [this.instance, asked];
-    const [names, { events, guards }] = [new RequestNames(source, UNRECORDED, id ?? name), step.demands(name)];
+    const [names, { events, guards }] = [new RequestNames(source, UNRECORDED, id ?? name), step.demands(name, this.instance.states.countedTypes())];
     let batch = withLineages(source, names.correlation, withCallKeys(names.correlation, events, isPersonal), { isPersonal });
     if (declined || asked.keepsResult) {
       const body = declined ? { error: declined.message, data: declined.data } : step.result;

@@ -1,39 +1,50 @@
 /**
- * Warns when a service with states no longer takes a type that another of its releases took.
+ * The types that other releases of a service fold, and this one does not. A key with such an event has no state.
  *
- * A state is folded only from the types of today's code. So after a type is renamed, its stored events count for nothing.
- * The bus lists all types that a service has taken whenever one is added or given up. It does not know which of them were folded.
+ * The bus records what each release folds, and says so in its `welcome`. It disconnects the instances when that record grows.
  */
 
-import type { Client } from "./client.js";
-import { Refused } from "./errors.js";
+import { Unanswered, type Warn } from "./errors.js";
 import type { Event } from "./events.js";
-import type { Page } from "./frames.js";
+import type { Welcome } from "./frames.js";
+import { Pause } from "./lanes.js";
 
-interface TypesChanged {
-  types?: string[];
-  given_up?: string[];
-}
+const ADVICE = "fold that type too, or name it in `retired`";
+// The pause of a delivery doubles with each attempt, between these.
+const [PAUSE_FIRST_MS, PAUSE_MAX_MS] = [100, 600_000];
 
-/** `known` are the types that the service takes, or has retired. */
-export async function warnOfDroppedTypes(client: Client, known: readonly string[]): Promise<void> {
-  const changes = (await readChanges(client)).map(({ data }) => data as TypesChanged);
-  const listed = new Set(changes.flatMap(({ types = [], given_up = [] }) => [...types, ...given_up]));
-  for (const type of [...listed].filter((it) => !known.includes(it)).sort()) {
-    client.settings.warn(
-      `${client.source} does not take ${type}, which another of its releases took, so no state has those events; ` +
-        "if the type was renamed, fold the old name too, and else name it in `retired`",
-    );
+/** Another release may have the state. So a request can be repeated, and a delivery is given back. */
+export class KeyRefused extends Unanswered {
+  pause(attempt: number): Pause {
+    return new Pause(Math.min(PAUSE_FIRST_MS * 2 ** (attempt - 1), PAUSE_MAX_MS), this.message, false);
   }
 }
 
-async function readChanges({ source, link }: Client): Promise<Event[]> {
-  const key = { key: `$service/${source}`, after: 0, types: ["$TypesChanged"] };
-  try {
-    return (await link.ask<Page>({ kind: "read", what: { key } })).events ?? [];
-  } catch (error) {
-    // A token may not allow the read.
-    if (error instanceof Refused) return [];
-    throw error;
+export class DroppedTypes {
+  /** Sorted. */
+  types: readonly string[] = [];
+  private readonly warnedOf = new Set<string>();
+
+  constructor(private readonly service: string, private readonly warn: Warn) {}
+
+  /** `known` are the types that this release folds, or has retired. */
+  learn({ folded }: Welcome, known: readonly string[]): void {
+    const lacking = (types: string[]) => [...new Set(types)].filter((type) => !known.includes(type)).sort();
+    this.types = lacking(Object.values(folded?.folds ?? {}).flat());
+    for (const type of this.types) {
+      this.warnOnce(type, `does not fold ${type}, which another of its releases folds, so it refuses the keys with such events`);
+    }
+    for (const type of lacking(folded?.unknown ?? [])) {
+      this.warnOnce(type, `does not take ${type}, which a former release took; if that folded it, the states lack those events`);
+    }
+  }
+
+  refusal({ key, type }: Event): KeyRefused {
+    return new KeyRefused(`${key} holds ${type}, which this release of ${this.service} does not fold; ${ADVICE}`);
+  }
+
+  private warnOnce(type: string, fact: string): void {
+    if (!this.warnedOf.has(type)) this.warn(`${this.service} ${fact}; ${ADVICE}`);
+    this.warnedOf.add(type);
   }
 }

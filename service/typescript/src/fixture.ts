@@ -137,11 +137,11 @@ export class Fixture<State, Events = AnyEvents, Result = Event> {
   }
 
   private async step(decision: Decision<State>, cause?: Event, keep?: (result: unknown) => void): Promise<Result[]> {
-    const [{ name }, known] = [this.definition, (key: string, until?: number) => Promise.resolve(this.folded(key, until))];
+    const [{ name, folds }, known] = [this.definition, (key: string, until?: number) => Promise.resolve(this.folded(key, until))];
     const step = new OpenStep(this.definition, new AbortController().signal, known, cause && (() => known(cause.key, cause.position)));
     await step.take(decision);
     keep?.(step.result);
-    const { events, guards } = step.demands(stepName(name, cause?.id ?? `decision-${this.events.length}`));
+    const { events, guards } = step.demands(stepName(name, cause?.id ?? `decision-${this.events.length}`), [...folds.keys()]);
     checkBatch(events, events.length > 0 || cause ? guards.heads.length : 0);
     checkEvents(events, this.events, this.definition.personal);
     // Tests compare whole events, so only the keys that the versions of a public event share are shown.

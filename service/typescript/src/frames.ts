@@ -60,6 +60,7 @@ export interface Welcome {
   position: number;
   heartbeat_deadline_ms: number;
   delivery_deadline_ms: number;
+  folded?: { folds: Record<string, string[]>; unknown?: string[] };
 }
 
 export interface Failure {

@@ -8,7 +8,7 @@ import { isDeepStrictEqual } from "node:util";
 import { withCallKeys } from "./call-keys.js";
 import { Client } from "./client.js";
 import type { Definition } from "./definition.js";
-import { warnOfDroppedTypes } from "./dropped-types.js";
+import { DroppedTypes, KeyRefused } from "./dropped-types.js";
 import { Lost, Refused, Unanswered } from "./errors.js";
 import type { Event, NewEvent } from "./events.js";
 import { FoldReport } from "./fold-report.js";
@@ -19,7 +19,6 @@ import { keyedFactOf, withKeyedFacts } from "./keyed-facts.js";
 import { Delivery, Lanes } from "./lanes.js";
 import { parentOf, withLineages } from "./lineages.js";
 import { type Settings, refusal } from "./link.js";
-import { OldEvents } from "./old-events.js";
 import { asStored, isPredictable } from "./own-events.js";
 import { tellOfPassedOver } from "./passed-over.js";
 import { Personal } from "./personal.js";
@@ -30,7 +29,7 @@ import { Latch, within } from "./waiting.js";
 
 export interface Options {
   instance?: string;
-  start: "beginning" | "now";
+  start?: "beginning" | "now";
   rebuild: boolean;
   credit: number;
   handlingMaxMs: number;
@@ -46,7 +45,7 @@ export class Instance<State> extends Client {
   private readonly statesAtEvents: States<State>;
   private readonly skips = new Skips(this);
   private readonly personal = new Personal(this);
-  private readonly oldEvents = new OldEvents(this);
+  private readonly dropped: DroppedTypes;
   private welcomedAt = 0;
   protected readonly lanes: Lanes = new Lanes(this, (delivery) => this.handle(delivery));
   private readonly handlers: Handlers;
@@ -55,13 +54,14 @@ export class Instance<State> extends Client {
   private welcomed = new Latch();
   private phase: "starting" | "working" | "stopping" = "starting";
   private readsAtEvents = false;
-  private hasCheckedTypes = false;
-  /** The log and the folds that the states are made of. */
+  /** The log, the folds and the dropped types that the states are made of. */
   private originOfStates?: object;
 
   constructor(readonly definition: Definition<State>, readonly options: Options, settings: Settings) {
     super(definition.name, settings);
-    [this.states, this.statesAtEvents] = [new States(definition, this, this.skips), new States(definition, this, this.skips)];
+    this.dropped = new DroppedTypes(definition.name, settings.warn);
+    this.states = new States(definition, this, this.skips, this.dropped);
+    this.statesAtEvents = new States(definition, this, this.skips, this.dropped);
     [this.name, this.handlers] = [options.instance ?? `${hostname().slice(0, 48)}-${process.pid}`, new Handlers(options.handlingMaxMs)];
   }
 
@@ -69,9 +69,9 @@ export class Instance<State> extends Client {
     return this.phase === "stopping" || super.isSpent;
   }
 
-  /** It changes when the log is replaced, or a person forgotten. */
+  /** It changes when the log is replaced, a person is forgotten, or another release folds further types. */
   get era(): string {
-    return `${this.replacements} ${this.personal.forgetting.position}`;
+    return `${this.replacements} ${this.personal.forgetting.position} ${this.dropped.types.length}`;
   }
 
   /** Whether the log declares any. */
@@ -136,29 +136,30 @@ export class Instance<State> extends Client {
   protected override hello(): object {
     const [{ start, credit, retryParked }, { handlers, folds }] = [this.options, this.definition];
     const types = [...new Set([...handlers.keys(), ...folds.keys()])];
-    return { kind: "hello", service: this.source, ...this.identity, types, start, credit, early: true, retry_parked: retryParked || undefined };
+    const optional = { folds: folds.size > 0 ? { "": [...folds.keys()] } : undefined, retry_parked: retryParked || undefined };
+    return { kind: "hello", service: this.source, ...this.identity, types, start, credit, early: true, ...optional };
   }
 
   protected override async greet(): Promise<void> {
     await this.welcomed.opened;
     await super.greet();
-    const origin = [this.replacements, ...this.definition.folds];
+    const origin = [this.replacements, this.dropped.types, ...this.definition.folds];
     const isSame = isDeepStrictEqual(this.originOfStates ?? origin, origin);
     if (!isSame || this.personal.isForgettingInDoubt || (await this.personal.areValuesGone())) this.dropStates();
     this.originOfStates = origin;
     for (const rule of this.definition.personal) await this.personal.declare(rule);
-    if (this.definition.outsides.size > 0) await this.oldEvents.readRegistration();
-    const { handlers, folds, retired } = this.definition;
+    const { handlers, folds } = this.definition;
     if (this.options.start === "now") await tellOfPassedOver(this, [...new Set([...handlers.keys(), ...folds.keys()])], this.welcomedAt);
-    if (folds.size > 0 && !this.hasCheckedTypes) await warnOfDroppedTypes(this, [...handlers.keys(), ...folds.keys(), ...retired]);
-    this.hasCheckedTypes = true;
     if (this.phase === "working") this.link.send({ kind: "ready" });
   }
 
   protected override hear(frame: Frame): void {
     switch (frame.kind) {
-      case "deliver":
-        return this.lanes.take(new Delivery(this.seen(frame.event), frame.token, frame.previous, this.states.generation));
+      case "deliver": {
+        // The bus names the last event of the service's types, which a dropped one may not be.
+        const previous = this.dropped.types.length > 0 ? frame.event.version - 1 : frame.previous;
+        return this.lanes.take(new Delivery(this.seen(frame.event), frame.token, previous, this.states.generation));
+      }
       case "completed":
       case "conflict":
         for (const { key, version } of (frame.kind === "conflict" ? frame.heads : frame.produced) ?? []) this.states.moved(key, version);
@@ -168,6 +169,7 @@ export class Instance<State> extends Client {
         return this.lanes.hear(frame);
       case "welcome":
         this.welcomedAt = frame.position;
+        this.dropped.learn(frame, [...this.definition.folds.keys(), ...this.definition.retired]);
         return this.welcomed.open();
       case "events":
         if (!this.personal.isNewForgetting(frame)) return;
@@ -193,9 +195,16 @@ export class Instance<State> extends Client {
   }
 
   protected async handle(delivery: Delivery): Promise<void> {
+    try {
+      await this.foldAndHandle(delivery);
+    } catch (error) {
+      throw error instanceof KeyRefused ? error.pause(delivery.token.attempt) : error;
+    }
+  }
+
+  private async foldAndHandle(delivery: Delivery): Promise<void> {
     await this.fold(delivery);
     if (!this.definition.handlers.has(delivery.event.type)) return this.acknowledge(delivery);
-    this.oldEvents.warnIfOld(delivery.event);
     let name = stepName(this.source, delivery.event.id);
     await new Turn(this.turns, this.states, this, this.turnsOfDecisions).during(async (turn) => {
       for (;;) {
@@ -223,7 +232,7 @@ export class Instance<State> extends Client {
     // An expectation that has held shows that no folded type is in between.
     const previous = sent.expectation ?? version - 1;
     this.states.moved(key, version, type);
-    if (delivery.generation !== this.states.generation || !this.states.isBetween(key, previous, version)) return;
+    if (delivery.generation !== this.states.generation || this.dropped.types.length > 0 || !this.states.isBetween(key, previous, version)) return;
     if (!this.definition.folds.has(type)) return this.states.passOver(key, version);
     if (!isPredictable(type, delivery, this.personal.declared)) return;
     try {
@@ -304,7 +313,7 @@ export class Instance<State> extends Client {
 
   /** Returns the events as they were sent. */
   private complete(delivery: Delivery, step: OpenStep<State>, name: string): NewEvent[] {
-    const { events, guards } = step.demands(name);
+    const { events, guards } = step.demands(name, this.states.countedTypes());
     delivery.dropped.signal.throwIfAborted();
     const keyedFact = keyedFactOf(delivery.event, () => [...this.definition.handlers.keys(), ...this.definition.folds.keys()]);
     const paired = withKeyedFacts(this.source, delivery.event, withFacts(this.source, parentOf(delivery.event), events));

@@ -6,7 +6,8 @@
  * - An earlier call counts unless its response is a certain refusal. Only responses of one type are read: that of the call which asks.
  * - A call whose request was forgotten has no idempotency key. While its effect is unknown, it counts for its correlation.
  * - An attempt must arrive in time, so the last one begins a timeout before, but at least half of the lifetime is used.
- * - So with a key lifetime of 0, a call takes effect at most once.
+ * - So with a key lifetime of 0, a call takes effect at most once. The bus then writes each attempt down before it begins.
+ * - Without a key lifetime, any repeat may be too late. So a call that may have taken effect is held, until a release states one.
  * - The response waits twice as long for each earlier call, so a handler that asks again without end does not spin.
  */
 
@@ -18,8 +19,9 @@ import type { Event } from "./events.js";
 /** The attribute that tells the simulator and `dacapo why` the lifetime, in milliseconds. */
 export const KEY_LIFETIME = "dacapokeylifetime";
 export const KEY_FORGOTTEN = "not sent again, since the external service may have forgotten its idempotency key";
-/** A call in doubt of this age is warned of if it has no key lifetime. */
-export const AGE_TO_WARN_MS = 20 * 3_600_000;
+export const LIFETIME_MISSING = "held, since it may have taken effect; state the external service's key lifetime";
+/** A lifetime from here on means for ever. */
+export const FOR_EVER_MS = 1e13;
 export const REPEATS = "dacaporepeats";
 const [RESPONSE_DELAY_FIRST_MS, RESPONSE_DELAY_MAX_MS] = [100, 600_000];
 // A call that the bus has marked waits as if it had so many earlier ones, since its handler may take a new key each time.
@@ -131,6 +133,13 @@ export function usablePartMs(lifetimeMs: number, { data }: CallEvent): number {
 export function responseDelayMs(call: Event, earlierCalls: number): number {
   const doublings = Math.max(earlierCalls, call.attributes?.[REPEATS] ? EARLIER_CALLS_IF_MARKED : 0);
   return Math.min(RESPONSE_DELAY_FIRST_MS * (2 ** doublings - 1), RESPONSE_DELAY_MAX_MS);
+}
+
+export function lineToAdd(outside: string): string {
+  return (
+    `${outside} has no key lifetime, so a call that may have taken effect is held instead of repeated; say how long it remembers an ` +
+    `idempotency key: \`outside("${outside}", …, { keyLifetimeMs: 86_400_000 })\`. 0 means that it has no such keys, and 1e13 for ever`
+  );
 }
 
 export function flawOfLifetime(lifetimeMs?: number): string | undefined {

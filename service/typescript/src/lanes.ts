@@ -4,6 +4,7 @@ import type { Client } from "./client.js";
 import { described } from "./errors.js";
 import type { Event } from "./events.js";
 import { type Ending, type Token, isSame } from "./frames.js";
+import { CALL_REQUESTED } from "./ids.js";
 import { refusal } from "./link.js";
 import { reportFailure } from "./step-report.js";
 import { Latch, Queue } from "./waiting.js";
@@ -71,6 +72,10 @@ export class Lanes {
     return this.open.get(position)?.token.attempt ?? 1;
   }
 
+  deliveryOf({ position }: Event): Delivery | undefined {
+    return this.open.get(position);
+  }
+
   dropAll(): void {
     for (const { deliveries } of [...this.lanes.values()]) this.drop(deliveries[0]);
   }
@@ -105,13 +110,14 @@ export class Lanes {
       } catch (error) {
         if (delivery.dropped.signal.aborted) return;
         if (error instanceof Pause) {
-          // A bus that grants pauses has sent no delivery behind this one.
           this.client.link.send({ ...delivery.frame("nack"), reason: error.message, pause_ms: error.ms, untried: error.isUntried || undefined });
-          return this.drop(delivery);
+          // A courier gets no delivery behind this one.
+          if (delivery.event.type.startsWith(CALL_REQUESTED)) return this.drop(delivery);
+        } else {
+          reportFailure(this.client.source, "delivery", delivery.event, error);
+          this.client.link.send({ ...delivery.frame("nack"), reason: described(error) });
+          this.client.settings.warn(`${this.client.source} cannot handle ${delivery.event.type} of ${key}`, error);
         }
-        reportFailure(this.client.source, "delivery", delivery.event, error);
-        this.client.link.send({ ...delivery.frame("nack"), reason: described(error) });
-        this.client.settings.warn(`${this.client.source} cannot handle ${delivery.event.type} of ${key}`, error);
         // Later deliveries of this key that are on their way are void too.
         await this.client.catchUp().catch(() => {});
         this.drop(delivery);

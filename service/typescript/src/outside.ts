@@ -25,7 +25,7 @@ export interface OutsideOptions extends PaceOptions {
   holdUnauthorized?: boolean;
   /**
    * How long it remembers an idempotency key. After that, a call that may have taken effect is not sent again under its key, and
-   * ends as unknown. With 0, a call takes effect at most once. By default it is sent however late.
+   * ends as unknown. With 0, a call takes effect at most once. 1e13 means for ever. Without it, such a call is held.
    */
   keyLifetimeMs?: number;
   /** The header that carries the idempotency key, such as `PayPal-Request-Id`. The default is `Idempotency-Key`. */
@@ -58,7 +58,7 @@ export class Outside {
   private readonly headersFrom: OutsideOptions["headersFrom"];
   private readonly holdsUnauthorized: boolean | undefined;
 
-  constructor(name: string, address: string, options: OutsideOptions) {
+  constructor(readonly name: string, address: string, options: OutsideOptions) {
     const { headers = {}, headersFrom, holdUnauthorized, keyLifetimeMs, keepConnections = false, ca, rate, atOnce } = options;
     if (typeof headers === "function") throw new TypeError(`the outside ${name}: its headers are a function; give that as \`headersFrom\``);
     [this.headersFrom, this.holdsUnauthorized] = [headersFrom, holdUnauthorized];
@@ -83,8 +83,8 @@ export class Outside {
   }
 
   /** Whether the call waits until the credentials work. */
-  holds({ status, sent }: Reply, mayWait: boolean): boolean {
-    if (this.holdsUnauthorized === undefined) return status === 401 && mayWait;
+  holds({ status, sent }: Reply): boolean {
+    if (this.holdsUnauthorized === undefined) return status === 401;
     return this.holdsUnauthorized && (status === 401 || status === 403 || sent === "lacks headers");
   }
 

@@ -8,13 +8,14 @@ import type { DecideOptions, Decided } from "./decided.js";
 import { Definition, type Handler, type Tick } from "./definition.js";
 import { BusError } from "./errors.js";
 import { type AnyEvents, type Event, type EventOf, NAME_RULE, type Receipt, isName, listed, newId } from "./events.js";
+import { readerOfState } from "./guards.js";
 import type { Health } from "./health.js";
 import { Outside, type OutsideOptions } from "./outside.js";
 import type { ReadModel, ReadModelOptions } from "./read-models.js";
 import { type Request, recordOf } from "./recorded.js";
 import { Runner } from "./runner.js";
 import { noteDefinition } from "./step-report.js";
-import type { HandlerStep, SchedulingStep } from "./step.js";
+import type { HandlerStep, Known, SchedulingStep } from "./step.js";
 import { Latch } from "./waiting.js";
 
 const NAME_BYTES_MAX = 64;
@@ -24,7 +25,7 @@ const EVERY_MIN_MS = 10;
 export interface ServiceOptions extends Omit<BusOptions, "source"> {
   /** Its name within the service. The default is made of the host's name and the process's number. */
   instance?: string;
-  /** Where a service begins that the bus does not know yet. */
+  /** Where a service begins that the bus does not know yet. Without it, that is the beginning, and its calls for old events are held. */
   start?: "beginning" | "now";
   /** It folds the whole log before it takes deliveries. Otherwise it reads each key when it needs it. */
   rebuild?: boolean;
@@ -36,9 +37,9 @@ export interface ServiceOptions extends Omit<BusOptions, "source"> {
   healthAt?: string;
   /** Further fields to leave out of recorded requests. */
   secrets?: readonly string[];
-  /** The bus retries the keys that failures of handlers have parked, so an outage ends by itself. By default they wait for `dacapo retry`. */
+  /** The bus retries the keys that failures of handlers have parked, so an outage ends by itself. With `false` they wait for `dacapo retry`. */
   retryParked?: boolean;
-  /** The types that an earlier release took, and that no state needs any more. */
+  /** The types that an earlier release folded, and that no state needs any more. A key with any other such type is refused. */
   retired?: readonly string[];
 }
 
@@ -48,9 +49,9 @@ export class Service<State, Events = AnyEvents> extends Bus<Events> {
 
   constructor(name: string, initial: () => State, options: ServiceOptions = {}) {
     super({ ...options, source: name });
-    const [{ instance, start = "beginning", rebuild = false, credit = 64 }, handlingMaxMs] = [options, options.handlingMaxMs ?? 300_000];
+    const [{ instance, start, rebuild = false, credit = 64 }, handlingMaxMs] = [options, options.handlingMaxMs ?? 300_000];
     const settings = { ...this[CLIENT].settings, blockedMaxMs: handlingMaxMs };
-    const own = { instance, start, rebuild, credit, handlingMaxMs, drainMaxMs: settings.timeoutMs, retryParked: Boolean(options.retryParked) };
+    const own = { instance, start, rebuild, credit, handlingMaxMs, drainMaxMs: settings.timeoutMs, retryParked: options.retryParked ?? true };
     this[CLIENT] = new Runner(new Definition(name, initial, settings.warn), own, settings, options.healthAt);
     this[CLIENT].definition.secrets.push(...listed(options.secrets));
     this[CLIENT].definition.retired.push(...listed(options.retired));
@@ -154,11 +155,17 @@ export class Service<State, Events = AnyEvents> extends Bus<Events> {
     }
   }
 
-  /** The state of a key as it is now. Do not change it. */
+  /** The state of a key as it is now. Do not change it. Within a step, it is guarded as that of `Step.state` is. */
   async state(key: string): Promise<Readonly<State>> {
-    const runner = this[CLIENT];
-    runner.definition.demandStates();
-    return (await runner.inTime(() => runner.states.current(key))).state;
+    const reader = readerOfState(this[CLIENT].source);
+    const { state, version } = await current(this[CLIENT], key);
+    reader?.noteState(key, version);
+    return state;
+  }
+
+  /** The same without a guard: later events of the key do not make a step run again. */
+  async stateUnguarded(key: string): Promise<Readonly<State>> {
+    return (await current(this[CLIENT], key)).state;
   }
 
   /**
@@ -195,6 +202,11 @@ export class Service<State, Events = AnyEvents> extends Bus<Events> {
     const { definition, options, settings, healthAt } = this[CLIENT];
     return new Runner(definition, options, settings, healthAt);
   }
+}
+
+function current<State>(runner: Runner<State>, key: string): Promise<Known<State>> {
+  runner.definition.demandStates();
+  return runner.inTime(() => runner.states.current(key));
 }
 
 function whileStopped<State>({ running, isSpent, definition }: Runner<State>, what: string): Definition<State> {

@@ -2,6 +2,7 @@
 
 import type { Client, KeyPage } from "./client.js";
 import type { Definition } from "./definition.js";
+import type { DroppedTypes } from "./dropped-types.js";
 import { LogReplaced } from "./errors.js";
 import type { Event } from "./events.js";
 import type { FoldReport, How } from "./fold-report.js";
@@ -46,7 +47,17 @@ export class States<State> {
   private clock = 0;
   private forgetting = 0;
 
-  constructor(private readonly definition: Definition<State>, private readonly client: Client, private readonly skips: Skips) {}
+  constructor(
+    private readonly definition: Definition<State>,
+    private readonly client: Client,
+    private readonly skips: Skips,
+    private readonly dropped: DroppedTypes,
+  ) {}
+
+  /** The types whose events change a state, or end it. */
+  countedTypes(): string[] {
+    return [...this.definition.folds.keys(), ...this.dropped.types];
+  }
 
   /** It has all events that were in the log when it was asked for. */
   current(key: string): Promise<Known<State>> {
@@ -127,7 +138,8 @@ export class States<State> {
 
   /** Folds the whole log. If states are dropped meanwhile, it begins again. */
   async rebuild(): Promise<void> {
-    for (let generation = -1; this.definition.folds.size > 0 && generation !== this.generation; ) {
+    // It would not see the events of dropped types.
+    for (let generation = -1; this.definition.folds.size > 0 && this.dropped.types.length === 0 && generation !== this.generation; ) {
       await this.client.repeated(() => this.client.catchUp());
       generation = this.generation;
       const previous = new Map<string, number>();
@@ -163,7 +175,7 @@ export class States<State> {
 
   private async readOn(key: string, until?: number): Promise<void> {
     const [before, generation, asked] = [this.entries.get(key), this.generation, ++this.clock];
-    const page = await this.client.page(key, before?.version ?? 0, [...this.definition.folds.keys()]);
+    const page = await this.client.page(key, before?.version ?? 0, this.countedTypes());
     if (generation !== this.generation || (before && before !== this.entries.get(key))) return;
     if (until && page.head < until) throw new LogReplaced();
     try {
@@ -181,6 +193,10 @@ export class States<State> {
 
   private apply(entry: Entry<State>, event: Event, how: How): void {
     if (event.version <= entry.version) return;
+    if (this.dropped.types.includes(event.type) && !this.skips.positions.has(event.position)) {
+      this.drop(event.key);
+      throw this.dropped.refusal(event);
+    }
     const fold = this.definition.folds.get(event.type);
     if (fold) {
       try {

@@ -59,7 +59,7 @@ export interface Known<State> {
 
 export class OpenStep<State> implements HandlerStep<State>, SchedulingStep<State> {
   readonly read = new Map<string, number>();
-  readonly reach = new Reach();
+  readonly reach: Reach;
   events: NewEvent[] = [];
   result: unknown;
   hasSeenStates = false;
@@ -75,7 +75,9 @@ export class OpenStep<State> implements HandlerStep<State>, SchedulingStep<State
     readonly signal: AbortSignal,
     private readonly known: (key: string) => Promise<Known<State>>,
     private readonly atEvent?: () => Promise<Known<State>>,
-  ) {}
+  ) {
+    this.reach = new Reach(definition.name);
+  }
 
   async state(key: string): Promise<State> {
     const reportRead = this.report?.reading(key);
@@ -130,6 +132,12 @@ export class OpenStep<State> implements HandlerStep<State>, SchedulingStep<State
         this.result = await decision(this);
         await this.openReads.settled();
       });
+      // These were current when they were read, which is enough for a step that emits nothing.
+      for (const [key, version] of this.events.length > 0 ? this.reach.states : []) {
+        this.report?.reading(key)(version);
+        this.read.set(key, Math.min(version, this.read.get(key) ?? version));
+        this.hasSeenStates = true;
+      }
       this.hasSucceeded = true;
     } finally {
       this.hasEnded = true;
@@ -138,8 +146,8 @@ export class OpenStep<State> implements HandlerStep<State>, SchedulingStep<State
     return this;
   }
 
-  /** Its events with their ids and expectations, and its guards. */
-  demands(name: string): { events: NewEvent[]; guards: Guards } {
+  /** Its events with their ids and expectations, and its guards, which count events of these types. */
+  demands(name: string, types: string[]): { events: NewEvent[]; guards: Guards } {
     const left = new Map(this.read);
     const events = this.events.map((event, n) => {
       const expectation = left.get(event.key);
@@ -147,7 +155,7 @@ export class OpenStep<State> implements HandlerStep<State>, SchedulingStep<State
       return { ...event, id: `${name}/${n}`, expectation };
     });
     const isNarrow = this.read.size > 0 && !this.reach.isWhole;
-    const only = isNarrow ? { keys: [...this.read.keys()], types: [...this.definition.folds.keys()] } : undefined;
+    const only = isNarrow ? { keys: [...this.read.keys()], types } : undefined;
     return { events, guards: { heads: [...left].map(([key, version]) => ({ key, version })), only } };
   }
 

@@ -82,7 +82,7 @@ export class Ticker<State> {
         const step = await turn.step(run);
         // After a failure, even a tick that does nothing is kept, so that the log shows the recovery.
         if (step.events.length === 0 && step.read.size === 0 && !this.trouble) return;
-        const { events, guards } = step.demands(request.correlation);
+        const { events, guards } = step.demands(request.correlation, instance.states.countedTypes());
         const keyed = withCallKeys(request.correlation, events, instance.hasPersonalFields);
         const batch = ofTick(instance.source, request.correlation, [...keyed, request.answer(step)]);
         const named = withLineages(instance.source, request.correlation, batch, { isPersonal: instance.hasPersonalFields, isTick: true });

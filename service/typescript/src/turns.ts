@@ -109,7 +109,7 @@ export class Turn<State> {
       if (this.ticket && !this.ticket.granted.isOpen) await unlessAborted(step.signal, this.ticket.granted.opened);
       if (step.hasSeenStates || step.events.length > 0) this.client.link.hearArrived();
       step.signal.throwIfAborted();
-      const isVoid = hasRead && generation !== states.generation;
+      const isVoid = (hasRead && generation !== states.generation) || (step.reach.mayLackGuards && step.events.length > 0);
       const isStale = [...step.read].some(([key, version]) => states.isPast(key, version, step.reach.isWhole));
       this.runs++;
       if (!isVoid && (!isStale || this.runs > QUIET_RUNS_MAX)) return step;

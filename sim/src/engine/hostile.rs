@@ -109,7 +109,7 @@ fn forged(drawn: u64, number: u64) -> Vec<ToBus> {
         Complete::new(position, token, events).into(),
         Complete::new(position, token, Vec::new()).into(),
         Nack::new(position, token, "because").into(),
-        Extend { position, token }.into(),
+        Extend::new(position, token).into(),
     ]
 }
 

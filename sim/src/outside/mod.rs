@@ -7,7 +7,7 @@ mod transport;
 
 use std::{collections::BTreeSet, sync::Arc};
 
-use dacapo_core::{Event, EventType, Key, ServiceName, trace::Record};
+use dacapo_core::{Event, EventType, Key, ServiceName, call, trace::Record};
 use dacapo_properties::{
     Operation, Property, Scenario, ServiceSpec,
     scenario::{Draw, DrawnWorkload, Mock, StandIn},
@@ -24,6 +24,15 @@ use crate::{plan::Plan, run::RunOptions};
 pub(crate) fn calls(services: &[ServiceSpec]) -> Vec<(ServiceName, ServiceName)> {
     let calls = services.iter().flat_map(|spec| spec.sample().outsides().into_iter().map(|it| (spec.name.clone(), it)));
     calls.collect::<BTreeSet<_>>().into_iter().collect()
+}
+
+/// Says which line to add, if one of these services has not stated a key lifetime.
+pub fn key_lifetime_missing(services: &[ServiceSpec]) -> Option<String> {
+    services.iter().find_map(|spec| {
+        let sample = spec.sample();
+        let outside = sample.outsides().into_iter().find(|outside| sample.key_lifetime(outside).is_none())?;
+        Some(format!("in {}, {}", spec.name, call::key_lifetime_missing(outside.as_str())))
+    })
 }
 
 /// The services and their couriers. The couriers reach nothing until the scenario becomes a [`ConnectedScenario`].
@@ -53,7 +62,8 @@ fn connect(
         let transport = SimulatedTransport::new(outsides.clone(), service.clone(), outside.clone());
         // A sample is costly, and only the couriers of a run need it.
         let sample = to.and(caller).map(ServiceSpec::sample);
-        let key_lifetime = sample.as_ref().and_then(|sample| sample.key_lifetime(&outside));
+        // No campaign starts without one, but a saved plan runs.
+        let key_lifetime = sample.as_ref().and_then(|sample| sample.key_lifetime(&outside)).or(Some(call::FOR_EVER));
         let holds_unauthorized = sample.as_ref().is_none_or(|sample| sample.holds_unauthorized(&outside));
         let header_names = sample.map(|sample| sample.header_names(&outside)).unwrap_or_default();
         let make = move |config: InstanceConfig| -> Box<dyn Machine> {

@@ -140,10 +140,9 @@ impl Simulation {
     /// The release before the present one, of one of the services. Runs with the fault `rolling-update` begin with it,
     /// and replace its instances one by one. In the end, an administrator gives up the types that only it takes.
     ///
-    /// A type that it folds and the present release lacks is a warning, unless that is [retired](Service::retired).
-    ///
     /// # Panics
-    /// When no service has its name, and for such a type if the service is [strict](dacapo_service::typed::Typed::strict).
+    /// When no service has its name, or it folds a type that the present release lacks, and has not
+    /// [retired](Service::retired).
     #[track_caller]
     pub fn updated_from<S: Service>(mut self, former: S) -> Self {
         let name = former.name();
@@ -152,7 +151,7 @@ impl Simulation {
         };
         let known = present.sample().known_types();
         let dropped = known.dropped_since(&former.known_types(), &name);
-        assert!(!known.is_strict() || dropped.is_empty(), "{}", dropped.join("\n"));
+        assert!(dropped.is_empty(), "{}", dropped.join("\n"));
         self.previous_releases.retain(|other| other.name != name);
         self.previous_releases.push(service(former, 1));
         self
@@ -333,6 +332,9 @@ impl Simulation {
     fn build_scenario(&self) -> Result<ComposedScenario, SetupError> {
         let counts: Vec<_> = self.services.iter().map(|spec| (&spec.name, spec.instances)).collect();
         self.definition.validate(&counts, dacapo_properties::PROMISES.iter().map(|promise| promise.name).collect())?;
+        if let Some(sentence) = crate::outside::key_lifetime_missing(&self.services) {
+            return Err(SetupError::NoKeyLifetime(sentence));
+        }
         Ok(ComposedScenario {
             definition: self.definition.clone(),
             services: self.services.iter().map(|spec| self.with_failures(spec)).collect(),

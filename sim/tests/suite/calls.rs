@@ -33,6 +33,10 @@ impl Service for Desk {
         vec![ServiceName::of("echo")]
     }
 
+    fn key_lifetime(&self, _: &ServiceName) -> Option<std::time::Duration> {
+        None
+    }
+
     fn apply(&self, _: &Key, events: &mut u64, _: &Event) {
         *events += 1;
     }

@@ -28,6 +28,10 @@ impl Service for Shop {
         vec![ServiceName::of("bank")]
     }
 
+    fn key_lifetime(&self, _: &ServiceName) -> Option<std::time::Duration> {
+        None
+    }
+
     fn apply(&self, _: &Key, (): &mut (), _: &Event) {}
 
     fn handle(&self, event: &Event, context: &mut Context<'_, ()>) -> Result<(), Interrupt> {

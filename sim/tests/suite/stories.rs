@@ -285,7 +285,7 @@ fn both_steps_that_are_out_of_order_are_lines_to_look_at() {
 
 #[test]
 fn a_violation_at_a_response_is_reported_with_the_line_of_its_call() {
-    let post = r#"bus:register("post") bus:outside("bank")
+    let post = r#"bus:register("post") bus:outside("bank", { key_lifetime = 1e10 })
         bus:add_event_listener("Weighed", function(_, key)
           bus:call("bank", key, { path = "/charges", answer = "Charged" })
         end)

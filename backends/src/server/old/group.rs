@@ -304,6 +304,8 @@ impl Group {
             bearer: None,
             moves: Vec::new(),
             capabilities: Capabilities::default(),
+            folds: dacapo_core::folds::Folds::default(),
+            is_start_stated: true,
         });
     }
 
@@ -403,7 +405,7 @@ impl Group {
             for first in self.lanes.values_mut().filter_map(VecDeque::front_mut) {
                 if now.since(first.extended) >= self.limits.delivery_deadline / 3 {
                     first.extended = now;
-                    self.outputs.push(Output::Frame(Extend { position: first.position, token: first.token }.into()));
+                    self.outputs.push(Output::Frame(Extend::new(first.position, first.token).into()));
                 }
             }
         }

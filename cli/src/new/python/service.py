@@ -7,7 +7,7 @@ from dacapo import Event, Service, Step
 MISTAKE = False
 
 # The state of a shelf is its count, which begins as 0. Keys whose handler has failed, as in an outage, are retried by the bus.
-service = Service("NAME", lambda: 0, retry_parked=True)
+service = Service("NAME", lambda: 0)
 
 
 @service.fold("Added", "Taken")

@@ -15,7 +15,7 @@ export interface Events {
 }
 
 // The state of a shelf is its count, which begins as 0. Keys whose handler has failed, as in an outage, are retried by the bus.
-export const service = new Service<number, Events>("NAME", () => 0, { retryParked: true });
+export const service = new Service<number, Events>("NAME", () => 0);
 
 service.fold("Added", (count, event) => count + event.data.count);
 service.fold("Taken", (count, event) => count - event.data.count);

@@ -58,7 +58,7 @@ pub(super) fn accepted(property: &str, sentence: &str) -> Entry {
 }
 
 pub(super) fn of_parked(keys: &[String], runs: &str) -> Option<Entry> {
-    const ADVICE: &str = "set `retry_parked` in the service, or ask a system that may be down with a call. The simulator \
+    const ADVICE: &str = "do not switch `retry_parked` off, or ask a system that may be down with a call. The simulator \
                           retries a parked key; in production it waits for `dacapo retry`";
     if keys.is_empty() {
         return None;

@@ -1,6 +1,6 @@
 -- Copies names from its state into calls and errors, and refuses requests that have one.
 bus:register("letters")
-bus:outside("mail")
+bus:outside("mail", { key_lifetime = 1e10 })
 bus:personal("Named", { "name" }, "user")
 bus:personal("Met", { "note" }, "users")
 

@@ -32,9 +32,12 @@ struct Settings {
     personal: bool,
     forms: bool,
     versions: Vec<String>,
-    start: dacapo_service::Start,
+    name: Option<String>,
+    folds: Vec<String>,
+    retired: Vec<String>,
+    start: Option<dacapo_service::Start>,
     rebuild: bool,
-    retry_parked: bool,
+    retry_parked: Option<bool>,
     says_folds: bool,
 }
 

@@ -108,11 +108,15 @@ bus:sometimes('a_debit', function(event) return event.type == 'Moved' and event.
     let scratch = Scratch::new("recipe-balance");
     let directory = scratch.path();
     fs::write(directory.join("w.lua"), WORKLOAD).expect("can be written");
-    let receipts = recipe("What a receipt listener must not do");
+    let receipts = recipe("Receipt listeners");
     let till = &recipe("Guard a balance")[0];
+    let blind = receipts[0].replace("take(key, -data.pence)", "bus:send(event_type, key, false, correlation, data)");
+    let heedless = blind.replace("then bus:send", "and redis:get(key) then bus:send");
     // The listener sends in its second line.
     let blamed = format!("sent at s.lua:{}", till.lines().count() + 2);
-    for (receipt, exit, words) in [("", 0, "passed"), (&receipts[0], 1, &blamed), (&receipts[1], 0, "passed")] {
+    for (receipt, exit, words) in
+        [("", 0, "passed"), (&receipts[0], 0, "passed"), (&blind, 0, "passed"), (&heedless, 1, &blamed)]
+    {
         save(directory, &[till, receipt]);
         let simulated =
             run(directory, &["sim", "--strict", "--services", ".", "--workload", "w.lua", "-n", "8", "--no-shrink"]);

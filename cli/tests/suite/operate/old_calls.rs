@@ -9,7 +9,7 @@ use crate::support::{Scratch, process, run, stdout};
 
 const BILLING: &str = r#"
 bus:register("billing")
-bus:outside("bank")
+bus:outside("bank", { key_lifetime = 1e10 })
 bus:add_event_listener("Ordered", function(_, key)
   bus:send("Billed", key, true, nil, {})
   bus:call("bank", key, { path = "/charges", answer = "Charged" })
@@ -54,9 +54,10 @@ fn forks_restores_and_imports_count_the_calls_that_they_may_repeat() {
 #[test]
 fn an_invoice_number_as_key_fails_a_restore_and_member_and_month_pass() {
     let (scratch, billing) = (Scratch::new("own-keys"), include_str!("../released/invoices/services/billing.lua"));
+    let billing = billing.replace(r#"outside("bank")"#, r#"outside("bank", { key_lifetime = 1e10 })"#);
     let script = scratch.join("services/billing.lua");
     fs::create_dir(scratch.join("services")).expect("is made");
-    fs::write(&script, billing).expect("is written");
+    fs::write(&script, &billing).expect("is written");
     fs::write(scratch.join("workload.lua"), include_str!("../released/invoices/workload.lua")).expect("is written");
     let campaign = "sim --profile restore -j1 --seed 1 --seeds 4 --no-shrink";
     assert!(ends(1, &scratch, campaign).contains("under the service's own key INV-"));

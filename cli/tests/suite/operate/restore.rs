@@ -133,7 +133,7 @@ fn renewals_pass_with_each_way_of_bringing_back() {
 const UNSTEADY: &str = r#"
 bus:register("billing")
 bus:personal("Signed", { "name" })
-bus:outside("bank")
+bus:outside("bank", { key_lifetime = 1e10 })
 bus:add_event_listener("Joined", function(_, key) bus:schedule("Due", key, {}, { after = 1 }) end)
 bus:add_event_listener("Due", function(_, key, _, _, timestamp)
   if timestamp % 2 == 0 then bus:call("bank", key, { path = "/greetings", answer = "Billed" }) end
@@ -158,7 +158,7 @@ end)
 
 const CHARGING: &str = r#"
 bus:register("charging")
-bus:outside("bank")
+bus:outside("bank", { key_lifetime = 1e10 })
 for _, billed in ipairs({ "v1.Billed", "v2.Billed" }) do
   bus:add_event_listener(billed, function(_, key) bus:call("bank", key, { path = "/", answer = "Charged" }) end)
 end

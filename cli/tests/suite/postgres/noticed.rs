@@ -85,7 +85,7 @@ fn rows_that_were_inserted_anew_pause_the_couriers_unless_a_bus_has_watched() {
     let serve =
         || process::ready(Running::start(&scratch, &["serve", "--store", &server.url(), "--listen", "127.0.0.1:0"]));
     let mut bus = serve();
-    let script = r#"bus:register("shop") bus:outside("mail") bus:add_event_listener("Paid", function() end)"#;
+    let script = r#"bus:register("shop") bus:outside("mail", { key_lifetime = 1e10 }) bus:add_event_listener("Paid", function() end)"#;
     std::fs::write(scratch.join("shop.lua"), script).expect("is written");
     let _service = process::service(&scratch, &bus, "shop.lua", &["--outside", "mail=http://127.0.0.1:9"]);
     bus.until("$service/shop.mail", |events| !events.is_empty());

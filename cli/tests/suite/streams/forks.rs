@@ -67,7 +67,7 @@ fn the_bank_and_its_page_run_on_a_fork_and_the_original_is_unchanged() {
 fn open_work_calls_timers_and_tokens_count_on_a_fork_only_if_that_is_asked_for() {
     let site = Site::new("fork-quiet");
     site.says("token new production --read --db prod.db -o production", 0, "");
-    let script = r#"bus:register("mailer") bus:outside("mail")
+    let script = r#"bus:register("mailer") bus:outside("mail", { key_lifetime = 1e10 })
         bus:every(0.2, "remind", function() bus:send("Reminded", "reminders", true, nil, {}) end)
         bus:add_event_listener("Ordered", function(event_type, key, correlation, n)
           bus:call("mail", key, { path = "/", answer = "Answered", about = n, deadline = 0, timeout = 600 })

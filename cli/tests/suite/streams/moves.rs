@@ -116,7 +116,7 @@ fn other_numbers_after_the_move_park_their_key_until_a_person_decides() {
 fn both_versions_call_an_outside_under_the_same_keys() {
     let site = Site::new("move-calls");
     let (bus, mail) = (site.bus("bus.db"), TcpListener::bind("127.0.0.1:0").expect("a port is free"));
-    let both = r#"bus:register("mailer") bus:outside("mail")
+    let both = r#"bus:register("mailer") bus:outside("mail", { key_lifetime = 1e10 })
         local function mail(event_type, key, correlation, data)
           local order = data.order or data.number
           bus:call("mail", event_type .. order, { path = "/" .. order, answer = "Answered" })

@@ -67,7 +67,7 @@ impl World {
                 None => Ok(()),
             },
             T::Extend { pick } => match self.picked(*pick) {
-                Some((conn, position, token)) => self.frame(conn, Extend { position, token }),
+                Some((conn, position, token)) => self.frame(conn, Extend::new(position, token)),
                 None => Ok(()),
             },
             T::Credit { slot, credit } => self.said(*slot, Credit { request: None, credit: u32::from(*credit) }),

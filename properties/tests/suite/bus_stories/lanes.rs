@@ -293,7 +293,7 @@ fn a_delivery_without_an_answer_goes_to_another_owner_after_its_deadline_unless_
     world.note("a", "k");
     let deliver = world.delivered(hung).remove(0);
     world.pass(deadline / 2);
-    world.say(hung, Extend { position: deliver.event.position, token: deliver.token });
+    world.say(hung, Extend::new(deliver.event.position, deliver.token));
     world.pass(deadline * 3 / 4);
     assert!(world.heard(hung).is_empty(), "it was extended");
     let healthy = world.instance("accounts", "healthy", 8);
@@ -316,7 +316,7 @@ fn an_extend_of_a_delivery_behind_the_first_gives_the_first_no_time() {
     world.note("b", "k");
     let open = world.delivered(conn);
     world.pass(deadline / 2);
-    world.say(conn, Extend { position: open[1].event.position, token: open[1].token });
+    world.say(conn, Extend::new(open[1].event.position, open[1].token));
     world.pass(deadline / 2);
     assert!(matches!(world.heard(conn)[..], [FromBus::Fenced(_), FromBus::Fenced(_)]));
 }

@@ -19,6 +19,8 @@ mod publishing;
 mod readable;
 mod rebuilds;
 mod releases;
+mod replays;
+mod reservations;
 mod suspects;
 mod timers;
 mod why;

@@ -4,36 +4,65 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use dacapo_core::{
     Event, EventType, Position, ServiceName,
+    folds::{FOLDS_ADDED, FoldRecord, Folds},
     readable::readable,
     store::{Query, Reader, StoreError, service_key},
 };
 
+use serde::Deserialize;
+
 use super::comparison::Difference;
-use crate::known_types::{DROPPED_ADVICE, KnownTypes, TakenTypes};
+use crate::known_types::{DROPPED_ADVICE, KnownTypes};
 
 /// The first recorded event of each dropped type.
 pub(super) struct DroppedEvents {
     known: KnownTypes,
     service: ServiceName,
+    /// Whether the log records what the service folds. Otherwise each type that it has consumed may have been folded.
+    has_record: bool,
+    /// What the service has folded by that record, and this release lacks.
+    missing: Folds,
     first: BTreeMap<EventType, Event>,
+}
+
+/// What the events on a service's reserved key say of its types.
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Listed {
+    types: Vec<EventType>,
+    given_up: Vec<EventType>,
+    #[serde(flatten)]
+    record: FoldRecord,
 }
 
 impl DroppedEvents {
     /// Searches for the types that the log lists as consumed by the service.
     pub(super) fn find(known: KnownTypes, service: ServiceName, log: &mut dyn Reader) -> Result<Self, StoreError> {
-        let mut taken = TakenTypes::default();
-        let types = vec![EventType::of(TakenTypes::LISTED_BY)];
-        each_event(log, Query { key: Some(service_key(&service)), types, ..Query::default() }, |it| taken.add(it))?;
-        let lacking: BTreeSet<_> = taken.types.into_iter().filter(|event_type| known.lacks(event_type)).collect();
-        let mut dropped = Self { known, service, first: BTreeMap::new() };
+        let (mut taken, mut record) = (BTreeSet::new(), FoldRecord::default());
+        let types = ["$ServiceRegistered", "$TypesChanged", FOLDS_ADDED].map(EventType::of).into();
+        each_event(log, Query { key: Some(service_key(&service)), types, ..Query::default() }, |event| {
+            let listed: Listed = event.data.to().unwrap_or_default();
+            taken.extend(listed.types.into_iter().chain(listed.given_up));
+            if !listed.record.folds.is_empty() {
+                record = listed.record;
+            }
+        })?;
+        let (has_record, missing) = (!record.folds.is_empty(), known.missing(&record.folds));
+        let mut perhaps_folded = if has_record { record.unknown } else { taken };
+        perhaps_folded.retain(|event_type| known.lacks(event_type));
+        let lacking: BTreeSet<_> = missing.iter().map(|(_, it)| it).chain(&perhaps_folded).cloned().collect();
+        let mut dropped = Self { known, service, has_record, missing, first: BTreeMap::new() };
         for event_type in lacking {
-            each_event(log, Query { types: vec![event_type], ..Query::default() }, |event| dropped.add_taken(event))?;
+            each_event(log, Query { types: vec![event_type], ..Query::default() }, |event| dropped.add(event))?;
         }
         Ok(dropped)
     }
 
     /// Searches the part of the log that is not rehearsed. The last event of each type there shows whether the service handled it.
     pub(super) fn scan_before(&mut self, first_rehearsed: Position, log: &mut dyn Reader) -> Result<(), StoreError> {
+        if self.has_record {
+            return Ok(());
+        }
         let mut last: BTreeMap<EventType, Event> = BTreeMap::new();
         each_event(log, Query::default(), |event| {
             if event.position < first_rehearsed && self.known.has_dropped(&event.event_type, event.key.as_str()) {
@@ -48,23 +77,31 @@ impl DroppedEvents {
         Ok(())
     }
 
-    /// Records an event that the service has consumed at some time, if it is the first of a dropped type.
+    /// Records an event that the service has consumed at some time.
     pub(super) fn add_taken(&mut self, event: &Event) {
-        if !self.first.contains_key(&event.event_type) && self.known.has_dropped(&event.event_type, event.key.as_str())
-        {
-            self.first.insert(event.event_type.clone(), event.clone());
+        if !self.has_record {
+            self.add(event);
         }
     }
 
-    /// Returns the differences that a strict service would refuse.
+    /// Records an event that the service may have folded, if it is the first of a dropped type.
+    fn add(&mut self, event: &Event) {
+        let (event_type, key) = (&event.event_type, event.key.as_str());
+        if self.known.has_dropped(event_type, key) || self.known.refuses(&self.missing, event_type, key) {
+            self.first.entry(event_type.clone()).or_insert_with(|| event.clone());
+        }
+    }
+
+    /// Returns the differences that the service would refuse.
     pub(super) fn refusals(&self) -> impl Iterator<Item = Difference> {
-        let refused = self.first.values().filter(|_| self.known.is_strict);
+        let refused =
+            self.first.values().filter(|it| self.known.refuses(&self.missing, &it.event_type, it.key.as_str()));
         refused.map(|event| Difference::plain(event.event_type.as_str(), "no longer folded", event.position))
     }
 
-    /// Returns warnings about these events, and about personal fields that would be unreadable once they are forgotten.
+    /// Returns warnings about these events.
     pub(super) fn warnings(&self) -> Vec<String> {
-        let mut warnings = self.known.unforgettable.clone();
+        let mut warnings = Vec::new();
         for Event { key, event_type, position, .. } in self.first.values() {
             let service = &self.service;
             let fact = format!("{key} holds {event_type} at {position}, which {service} does not fold");

@@ -107,7 +107,9 @@ impl AnyInstance {
                 let is_handled = |event: &NewEvent| self.service.hears_of(&event.event_type);
                 // The response is invalid if a number that the script has drawn from a counter has gone to another request.
                 let is_count = |event: &NewEvent| event.event_type.as_str() == crate::bookkeeping::SCRIPT_COUNTED;
-                let must_run_again = batch.events.iter().any(is_count) || open.only_guarded.contains(key);
+                // So it is if a state has changed that the route has only read.
+                let is_guard = open.only_guarded.contains(key) || batch.guards.iter().any(|guard| guard.key == *key);
+                let must_run_again = batch.events.iter().any(is_count) || is_guard;
                 let service_handles_refusal = batch.events.iter().any(is_handled);
                 if service_handles_refusal && !must_run_again && !open.predates_forgetting {
                     // The last event is the stored response.

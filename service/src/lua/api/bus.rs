@@ -6,7 +6,7 @@ use std::{
     time::Duration,
 };
 
-use dacapo_core::{CorrelationId, Data, EventType, Key, limits::DATA_BYTES_MAX};
+use dacapo_core::{CorrelationId, EventType, Key, limits::DATA_BYTES_MAX};
 use mlua::{Lua, Table, Value as LuaValue};
 
 use super::{
@@ -231,10 +231,11 @@ pub(super) fn bus(lua: &Lua, host: &Host) -> mlua::Result<Table> {
         if !query_host.shared.lock().kind.may_send() {
             return fail(lua, "the log can be read in listeners, routes and timers only");
         }
-        match read(lua, &query_host, &format!("{EVENTS_OF}{key}"))? {
-            Some(events) => value::to_lua(lua, &events),
-            None => Ok(LuaValue::Nil),
+        let Some(pair) = read(lua, &query_host, &format!("{EVENTS_OF}{key}"))? else { return Ok(LuaValue::Nil) };
+        for text in pair[1].as_array().into_iter().flatten().filter_map(serde_json::Value::as_str) {
+            query_host.shared.lock().long_numbers.note(text);
         }
+        value::to_lua(lua, &pair[0])
     })?;
     let shared = host.shared.clone();
     method(lua, &bus, "bus:idempotency_key()", move |_, _| Ok(shared.lock().idempotency_key.clone()))?;
@@ -391,7 +392,7 @@ fn send(lua: &Lua, arguments: &mut Arguments<'_>, shared: &SharedRun, limits: &L
             format!("{event_type} on {key} is reserved for the bus, since it begins with $; choose another name"),
         );
     }
-    let data = Data::of(&arguments.json()?);
+    let data = arguments.data(shared)?;
     if data.as_str().len() > DATA_BYTES_MAX {
         return fail(lua, format!("the data has more than {DATA_BYTES_MAX} bytes; send less"));
     }

@@ -53,7 +53,7 @@ pub(super) fn install(lua: &Lua, host: &Host) -> mlua::Result<()> {
     globals.set("bus", bus::bus(lua, host)?)?;
     globals.set("redis", redis::redis(lua, host)?)?;
     globals.set("log", log_table(lua, host)?)?;
-    globals.set("json", json_table(lua)?)?;
+    globals.set("json", json_table(lua, host)?)?;
     globals.set("decimal", decimal::table(lua)?)?;
     globals.set("require", require_function(lua, host)?)?;
     let os = lua.create_table()?;
@@ -194,6 +194,12 @@ impl<'a> Arguments<'a> {
         value::of_lua(self.lua, &value)
             .or_else(|error| fail(self.lua, format!("{}: {}", self.usage, vm::message_of(&error))))
     }
+
+    fn data(&mut self, shared: &SharedRun) -> mlua::Result<Data> {
+        let value = self.json()?;
+        let data = shared.lock().long_numbers.write(&value);
+        data.or_else(|why| fail(self.lua, format!("{}: {why}", self.usage)))
+    }
 }
 
 /// Adds a method to `table`, under the name in `usage`. `body` checks its arguments.
@@ -236,7 +242,7 @@ fn log_table(lua: &Lua, host: &Host) -> mlua::Result<Table> {
     Ok(log)
 }
 
-fn json_table(lua: &Lua) -> mlua::Result<Table> {
+fn json_table(lua: &Lua, host: &Host) -> mlua::Result<Table> {
     let json = lua.create_table()?;
     if !vm::is_old(lua) {
         json.set("null", LuaValue::NULL)?;
@@ -251,19 +257,27 @@ fn json_table(lua: &Lua) -> mlua::Result<Table> {
             Ok(list)
         })?,
     )?;
+    let shared = host.shared.clone();
     json.set(
         "encode",
-        lua.create_function(|lua, value: LuaValue| match value::of_lua(lua, &value) {
-            Ok(value) => Ok(value.to_string()),
-            Err(error) => fail(lua, format!("json.encode: {}", vm::message_of(&error))),
+        lua.create_function(move |lua, value: LuaValue| {
+            let value = value::of_lua(lua, &value).map_err(|error| vm::message_of(&error));
+            match value.and_then(|value| shared.lock().long_numbers.write(&value)) {
+                Ok(data) => Ok(data.as_str().to_owned()),
+                Err(why) => fail(lua, format!("json.encode: {why}")),
+            }
         })?,
     )?;
+    let shared = host.shared.clone();
     json.set(
         "decode",
-        lua.create_function(|lua, text: LuaValue| {
+        lua.create_function(move |lua, text: LuaValue| {
             let LuaValue::String(text) = &text else {
                 return fail(lua, format!("json.decode needs a text, not a {}", text.type_name()));
             };
+            if !vm::is_old(lua) {
+                shared.lock().long_numbers.note(&text.to_string_lossy());
+            }
             match serde_json::from_slice::<Value>(&text.as_bytes()) {
                 Ok(value) => value::to_lua(lua, &value),
                 Err(error) => fail(lua, format!("json.decode: not valid JSON: {error}")),

@@ -15,6 +15,7 @@ use super::{Host, fail, line, method, send_request};
 use crate::{
     lua::{
         caller::Caller,
+        long_numbers::LongNumbers,
         registered::{Handler, OutsideOptions},
         run::CallKind,
         value,
@@ -102,7 +103,8 @@ pub(super) fn install(lua: &Lua, bus: &Table, host: &Host) -> mlua::Result<()> {
         let Some((service, outsides)) = declared.lock().unwrap_or_else(PoisonError::into_inner).clone() else {
             return fail(lua, format!("this script has no outsides; write bus:outside({outside:?}) at its top"));
         };
-        let requested = parse(&outside, given).and_then(|(call, answer)| call.into_event(&service, &outsides, answer));
+        let parsed = parse(&outside, given, &at.shared.lock().long_numbers);
+        let requested = parsed.and_then(|(call, answer)| call.into_event(&service, &outsides, answer));
         send_request(lua, &at, arguments.usage, key, requested)
     })
 }
@@ -138,18 +140,24 @@ fn read_options(mut options: Value) -> Result<OutsideOptions, String> {
     Ok(OutsideOptions { key_lifetime, holds_unauthorized: options.hold_unauthorized.is_none(), header_names })
 }
 
-fn parse(outside: &str, mut given: Value) -> Result<(Call, EventType), String> {
+fn parse(outside: &str, mut given: Value, numbers: &LongNumbers) -> Result<(Call, EventType), String> {
     // An empty Lua table is converted to an object, so drop it where a list is expected.
     if let Value::Object(fields) = &mut given {
         fields.retain(|name, value| !matches!(name.as_str(), "segments" | "retry_on") || *value != json!({}));
+        for (name, value) in fields {
+            if matches!(name.as_str(), "segments" | "query" | "headers" | "form" | "idempotency_key") {
+                numbers.quote(value)?;
+            }
+        }
     }
     let table: CallTable = serde_json::from_value(given).map_err(|error| error.to_string())?;
     let text = |value: &Value| value.as_str().map_or_else(|| value.to_string(), str::to_owned);
     let time = |seconds| Duration::try_from_secs_f64(seconds).map_err(|_| format!("{seconds} is no number of seconds"));
-    let mut call = Call::new(outside, table.method.as_deref().unwrap_or("POST"), table.path).about(&table.about);
+    let mut call =
+        Call::new(outside, table.method.as_deref().unwrap_or("POST"), table.path).about(&numbers.write(&table.about)?);
     call = match (table.json, table.form, table.body) {
         (None, None, None) => call,
-        (Some(json), None, None) => call.json(&json),
+        (Some(json), None, None) => call.json(&numbers.write(&json)?),
         (None, Some(form), None) => call.nested_form(&form),
         (None, None, Some(body)) => call.body("text/plain; charset=utf-8", body),
         _ => return Err("a request has one body; give one of json, form and body".to_owned()),
@@ -184,8 +192,11 @@ mod tests {
             "form": { "urgent": true }, "idempotency_key": 7, "deadline": 1.5, "retry_on": {},
         });
         let call = Call::new("mail", "PATCH", "/to/a%20b/7?n=1").form([("urgent", "true")]).idempotency_key("7");
-        assert_eq!(parse("mail", given), Ok((call.deadline(Duration::from_millis(1_500)), EventType::of("Sent"))));
-        let misspelt = parse("mail", json!({ "answer": "Sent", "path": "/", "jsno": 1 }));
+        assert_eq!(
+            parse("mail", given, &LongNumbers::default()),
+            Ok((call.deadline(Duration::from_millis(1_500)), EventType::of("Sent")))
+        );
+        let misspelt = parse("mail", json!({ "answer": "Sent", "path": "/", "jsno": 1 }), &LongNumbers::default());
         assert!(misspelt.is_err_and(|why| why.contains("unknown field `jsno`")));
     }
 }

@@ -19,18 +19,30 @@ use crate::lua::{
 /// Creates the `redis` table.
 pub(super) fn redis(lua: &Lua, host: &Host) -> mlua::Result<Table> {
     let redis = lua.create_table()?;
-    let at = host.clone();
-    method(lua, &redis, "redis:get(key)", move |lua, arguments| {
-        let key = arguments.text()?;
-        match get(lua, &at, &key)? {
-            Some(value) => value::to_lua(lua, &value),
-            None => Ok(LuaValue::Nil),
-        }
-    })?;
+    for (usage, is_guarded) in [("redis:get(key)", true), ("redis:get_unguarded(key)", false)] {
+        let at = host.clone();
+        method(lua, &redis, usage, move |lua, arguments| {
+            let key = arguments.text()?;
+            let value = get(lua, &at, &key)?;
+            let mut run = at.shared.lock();
+            if is_guarded && run.kind.may_send() && run.reads.contains(&key) {
+                run.guarded_reads.insert(key);
+            }
+            drop(run);
+            value.map_or(Ok(LuaValue::Nil), |value| value::to_lua(lua, &value))
+        })?;
+    }
     let at = host.clone();
     method(lua, &redis, "redis:set(key, table)", move |lua, arguments| {
         let key = arguments.text()?;
         let value = arguments.json()?;
+        let lost = at.shared.lock().long_numbers.lost_in_state(&value).map(str::to_owned);
+        if let Some(number) = lost {
+            return fail(
+                lua,
+                format!("redis:set would round {number}; save json.encode(number), which is a text of its digits"),
+            );
+        }
         set(lua, &at, key, if value.is_null() { None } else { Some(Arc::new(value)) })
     })?;
     let at = host.clone();
@@ -80,7 +92,8 @@ pub(super) fn redis(lua: &Lua, host: &Host) -> mlua::Result<Table> {
 /// The prefix of a read that asks for the keys matching a pattern. No key begins with it, since keys have no control character.
 pub(in crate::lua) const KEYS_OF: &str = "\u{1}keys ";
 
-/// The prefix of a read that asks for the events of a key.
+/// The prefix of a read that asks for the events of a key. Its result is a pair: the events, and the texts of those
+/// payloads that have long numbers.
 pub(in crate::lua) const EVENTS_OF: &str = "\u{1}events ";
 
 fn get(lua: &Lua, host: &Host, key: &str) -> mlua::Result<Option<Arc<Value>>> {

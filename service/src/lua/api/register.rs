@@ -10,10 +10,8 @@ use crate::lua::{caller::Caller, registered::Registrations};
 #[derive(Default, Deserialize)]
 #[serde(deny_unknown_fields, expecting = "options such as { start = \"now\" }")]
 struct Options {
-    #[serde(default)]
-    start: Start,
-    #[serde(default)]
-    retry_parked: bool,
+    start: Option<Start>,
+    retry_parked: Option<bool>,
 }
 
 pub(super) fn register(lua: &Lua, arguments: &mut Arguments<'_>, registered: &mut Registrations) -> mlua::Result<()> {
@@ -31,6 +29,6 @@ pub(super) fn register(lua: &Lua, arguments: &mut Arguments<'_>, registered: &mu
     registered.name = Some(name);
     registered.caller = Caller::of(lua);
     registered.start = start;
-    registered.retries_parked = retry_parked;
+    registered.leaves_parked = retry_parked == Some(false);
     Ok(())
 }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use dacapo_core::{Data, EventType, Key, WallTime};
+use dacapo_core::{EventType, Key, WallTime};
 use mlua::{Lua, Table};
 use serde::Deserialize;
 use serde_json::Value;
@@ -27,7 +27,7 @@ pub(super) fn install(lua: &Lua, bus: &Table, host: &Host) -> mlua::Result<()> {
             return fail(lua, "bus:schedule works in listeners, routes and timers only");
         }
         let (event_type, key) = (arguments.name(EventType::new)?, arguments.name(Key::new)?);
-        let data = Data::of(&arguments.json()?);
+        let data = arguments.data(&at.shared)?;
         let request = parse_due(arguments.json()?).and_then(|due| {
             let run = at.shared.lock();
             let earlier = run.sends.iter().filter(|it| it.key == key).map(|it| (&it.event_type, &it.data));

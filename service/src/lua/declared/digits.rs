@@ -2,6 +2,8 @@
 
 use serde_json::Value;
 
+use crate::lua::long_numbers::number_tokens;
+
 /// Lua writes a float with fewer digits than this.
 const DIGITS_MIN: usize = 15;
 /// The smallest number with `DIGITS_MIN` digits.
@@ -19,20 +21,13 @@ pub(super) fn has_large_number(data: &Value) -> bool {
 
 /// Parses JSON with each such integer as a string of its digits. `None` if there is no such integer.
 pub(super) fn with_large_numbers_as_texts(json: &str) -> Option<Value> {
-    // `quoted` is the JSON up to the offset `copied`, with quotation marks added. `at` is the offset of the next token.
-    let (mut quoted, mut copied, mut at) = (String::new(), 0, 0);
-    while let Some(first) = json.as_bytes().get(at) {
-        let rest = &json.as_bytes()[at..];
-        let length = match first {
-            b'"' => string_length(rest),
-            b'-' | b'0'..=b'9' => rest.iter().take_while(|it| it.is_ascii_digit() || b"-+.eE".contains(it)).count(),
-            _ => 1,
-        };
-        if let Some(digits) = json.get(at..at + length).and_then(inexact_digits) {
+    // `quoted` is the JSON up to the offset `copied`, with quotation marks added.
+    let (mut quoted, mut copied) = (String::new(), 0);
+    for (at, token) in number_tokens(json) {
+        if let Some(digits) = inexact_digits(token) {
             quoted.extend([&json[copied..at], "\"", digits, "\""]);
-            copied = at + length;
+            copied = at + token.len();
         }
-        at += length;
     }
     if copied == 0 { None } else { serde_json::from_str(&(quoted + &json[copied..])).ok() }
 }
@@ -54,13 +49,4 @@ fn inexact_digits(token: &str) -> Option<&str> {
     let digits = whole.strip_prefix('-').unwrap_or(whole);
     let is_large = digits.len() >= DIGITS_MIN && digits.bytes().all(|byte| byte.is_ascii_digit());
     (is_large && token.parse::<i64>().is_err()).then_some(whole)
-}
-
-/// Returns the length in bytes of the JSON string at the beginning, including its quotes.
-fn string_length(json: &[u8]) -> usize {
-    let mut at = 1;
-    while let Some(byte) = json.get(at).filter(|byte| **byte != b'"') {
-        at += if *byte == b'\\' { 2 } else { 1 };
-    }
-    at + 1
 }

@@ -7,13 +7,13 @@
 //!   at least half of the lifetime is used. So with a key lifetime of 0, a call takes effect at most once.
 //! * A call that is too old ends as unknown. Its response is delayed twice as long for each earlier call, so a handler that keeps
 //!   asking again does not spin.
-//! * Without a key lifetime, a warning is logged when a call in doubt is nearly a day old.
+//! * Without a key lifetime, any repeat may be too late. So a call that may have taken effect is held, until a release states one.
 
 use std::time::Duration;
 
 use dacapo_core::{
     Now, Position, WallTime,
-    call::{AGE_TO_WARN, repeats_since},
+    call::{FOR_EVER, repeats_since},
     details::is_safe,
     wire::{Events, Read},
 };
@@ -29,6 +29,8 @@ const EARLIER_CALLS_IF_MARKED: usize = 5;
 
 const KEY_FORGOTTEN: &str = "not sent again, since the external service may have forgotten its idempotency key";
 
+const LIFETIME_MISSING: &str = "held, since it may have taken effect; state the external service's key lifetime";
+
 /// Why a call that is due gets no attempt now.
 #[derive(Debug, Clone, Copy)]
 enum Blocker {
@@ -36,6 +38,7 @@ enum Blocker {
     EarlierCallsUnread,
     ReadUnanswered,
     KeyForgotten,
+    LifetimeMissing,
     /// The call is too old only by the courier's own clock.
     ClocksDisagree,
 }
@@ -64,15 +67,16 @@ impl<T: Transport> Courier<T> {
                     self.postpone(now, position, Duration::ZERO, "its earlier calls cannot be read");
                 }
                 Blocker::KeyForgotten => self.end_unsent(now, position),
+                Blocker::LifetimeMissing => {
+                    let pause = self.open.get_mut(&position).expect("it is open").hold();
+                    self.postpone(now, position, pause, LIFETIME_MISSING);
+                }
                 Blocker::ClocksDisagree => {
                     self.clock.give_back(own_now, position);
                     self.postpone(now, position, Duration::ZERO, "the courier asks for the bus's time");
                 }
             }
             self.sync_with_deliveries(now);
-        }
-        if self.key_lifetime.is_none() {
-            self.warn_of_old_calls(now.wall);
         }
     }
 
@@ -92,7 +96,7 @@ impl<T: Transport> Courier<T> {
             return Some(Blocker::EarlierCallsUnread);
         }
         if self.is_key_forgotten(open, now.wall) {
-            return Some(Blocker::KeyForgotten);
+            return Some(if self.key_lifetime.is_some() { Blocker::KeyForgotten } else { Blocker::LifetimeMissing });
         }
         let latest = self.clock.upper_bound(own_now);
         let may_be_late = open.has_expired(latest) || self.is_key_forgotten(open, latest.wall);
@@ -104,9 +108,10 @@ impl<T: Transport> Courier<T> {
         is_safe(&open.call.request.method) || self.key_lifetime.is_some_and(|lifetime| !lifetime.is_zero())
     }
 
-    /// The key lifetime that applies to this call. Idempotency keys mean nothing in a request that only reads.
+    /// The key lifetime that limits this call, which is 0 if none is known. Idempotency keys mean nothing in a request that only reads.
     fn key_lifetime_of(&self, open: &Open) -> Option<Duration> {
-        self.key_lifetime.filter(|_| !is_safe(&open.call.request.method))
+        let lifetime = self.key_lifetime.unwrap_or_default();
+        (lifetime < FOR_EVER && !is_safe(&open.call.request.method)).then_some(lifetime)
     }
 
     fn needs_earlier_calls(&self, open: &Open) -> bool {
@@ -180,26 +185,5 @@ impl<T: Transport> Courier<T> {
             open.due = now.monotonic;
             return self.histories.cache_if_long(history);
         }
-    }
-
-    fn warn_of_old_calls(&mut self, now: WallTime) {
-        while let Some(position) = self.open.values().find(|it| self.needs_warning(it, now)).map(|it| it.event.position)
-        {
-            let open = self.open.get_mut(&position).expect("it is open");
-            open.progress.has_warned = true;
-            tracing::warn!(
-                outside = open.call.to.as_str(),
-                key = open.event.key.as_str(),
-                "a call is repeated that may have taken effect 20 hours ago or more. Many providers forget an idempotency \
-                 key after a day, and then act twice; set the external service's key_lifetime"
-            );
-        }
-    }
-
-    fn needs_warning(&self, open: &Open, now: WallTime) -> bool {
-        if open.attempt.is_some() || open.progress.has_warned || is_safe(&open.call.request.method) {
-            return false;
-        }
-        self.first_possible_effect(open).is_some_and(|first| now.since(first) >= AGE_TO_WARN)
     }
 }

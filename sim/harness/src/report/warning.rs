@@ -43,8 +43,8 @@ pub fn warn_of_parked(out: &dyn Printer, runs: &str, parked: &[String]) {
     }
     out.print(
         Layout::Sentence,
-        "The simulator retries a parked key; in production it waits for `dacapo retry`. Set `retry_parked` in the \
-         service, or ask a system that may be down with a call.",
+        "The simulator retries a parked key; in production it waits for `dacapo retry`. Do not switch `retry_parked` \
+         off, or ask a system that may be down with a call.",
     );
     out.blank();
 }

@@ -21,6 +21,9 @@ pub enum SetupError {
     /// A service has no instances.
     #[error("the service `{0}` has no instances; it needs at least one")]
     NoInstances(String),
+    /// A service calls an external service, and has not said how long that remembers an idempotency key.
+    #[error("{0}")]
+    NoKeyLifetime(String),
     /// There is no workload.
     #[error("the simulation has no workload; add the requests of customers: `.workload(|draw, shape| …)`")]
     NoWorkload,

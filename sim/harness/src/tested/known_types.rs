@@ -10,12 +10,11 @@ pub(super) fn aliases(scenario: &dyn Scenario) -> Vec<String> {
     of_services.map(|alias| alias.to_string()).collect()
 }
 
-/// Names the types that an update drops, and the personal fields that could not be read once they are forgotten.
+/// Names the types that an update drops.
 pub(super) fn doubts(scenario: &dyn Scenario) -> BTreeSet<String> {
     let (former_releases, mut sentences) = (scenario.former_releases(), BTreeSet::new());
     for spec in scenario.services() {
         let known = spec.sample().known_types();
-        sentences.extend(known.unforgettable().iter().cloned());
         for former in former_releases.iter().filter(|former| former.name == spec.name) {
             sentences.extend(known.dropped_since(&former.sample().known_types(), &spec.name));
         }

@@ -1,7 +1,7 @@
 local FIXED = false
 
 bus:register("alerts")
-bus:outside("helpdesk")
+bus:outside("helpdesk", { key_lifetime = 1e10 })
 
 local function text(data, field)
   return type(data) == "table" and type(data[field]) == "string" and data[field] or nil

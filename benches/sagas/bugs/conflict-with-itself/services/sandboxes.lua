@@ -1,7 +1,7 @@
 local FIXED = false
 
 bus:register("sandboxes")
-bus:outside("cluster")
+bus:outside("cluster", { key_lifetime = 1e10 })
 
 local PREFIX = "sandbox-"
 

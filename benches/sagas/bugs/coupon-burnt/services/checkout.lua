@@ -1,5 +1,5 @@
 bus:register("checkout")
-bus:outside("payments")
+bus:outside("payments", { key_lifetime = 1e10 })
 
 local function whole(data, field)
   local number = type(data) == "table" and type(data[field]) == "number" and math.tointeger(data[field])

@@ -2,7 +2,7 @@ local FIXED = false
 
 -- Developers request namespaces. Each comes with a dashboard.
 bus:register("hub")
-bus:outside("dashboards")
+bus:outside("dashboards", { key_lifetime = 1e10 })
 
 local function effect_of(outcome)
   if outcome.status and outcome.status // 100 == 2 then return "done" end

@@ -1,7 +1,7 @@
 local FIXED = false
 
 bus:register("printing")
-bus:outside("rights")
+bus:outside("rights", { key_lifetime = 1e10 })
 
 local PREFIX = "job-"
 

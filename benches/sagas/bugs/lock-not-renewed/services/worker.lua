@@ -1,5 +1,5 @@
 bus:register("worker")
-bus:outside("encoder")
+bus:outside("encoder", { key_lifetime = 1e10 })
 
 local function effect_of(outcome)
   if outcome.status and outcome.status // 100 == 2 then return "done" end

@@ -1,7 +1,7 @@
 local FIXED = false
 
 bus:register("refunds")
-bus:outside("gateway")
+bus:outside("gateway", { key_lifetime = 1e10 })
 
 local function whole(data, field)
   local number = type(data) == "table" and type(data[field]) == "number" and math.tointeger(data[field])

@@ -1,8 +1,8 @@
 local FIXED = false
 
 bus:register("orders")
-bus:outside("warehouse")
-bus:outside("payments")
+bus:outside("warehouse", { key_lifetime = 1e10 })
+bus:outside("payments", { key_lifetime = 1e10 })
 
 local function whole(data, field)
   local number = type(data) == "table" and type(data[field]) == "number" and math.tointeger(data[field])

@@ -2,7 +2,7 @@ local FIXED = false
 
 -- The members of a team submit tasks to its pool, which runs two at a time.
 bus:register("pools")
-bus:outside("executor")
+bus:outside("executor", { key_lifetime = 1e10 })
 
 local function effect_of(outcome)
   if outcome.status and outcome.status // 100 == 2 then return "done" end

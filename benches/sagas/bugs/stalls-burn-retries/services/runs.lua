@@ -2,7 +2,7 @@ local FIXED = false
 
 -- An agent takes a change through three checks. A check that it does not pass is retried twice.
 bus:register("runs")
-bus:outside("agent")
+bus:outside("agent", { key_lifetime = 1e10 })
 
 local function effect_of(outcome)
   if outcome.status and outcome.status // 100 == 2 then return "done" end

@@ -1,7 +1,7 @@
 local FIXED = false
 
 bus:register("orders")
-bus:outside("bank")
+bus:outside("bank", { key_lifetime = 1e10 })
 
 local PREFIX = "order-"
 

@@ -1,5 +1,5 @@
 bus:register("chat")
-bus:outside("analyser")
+bus:outside("analyser", { key_lifetime = 1e10 })
 
 local function text(data, field)
   return type(data) == "table" and type(data[field]) == "string" and data[field] or nil

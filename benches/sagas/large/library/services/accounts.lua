@@ -1,6 +1,6 @@
 -- Fees, credit, card payments and refunds.
 bus:register("accounts")
-bus:outside("gateway")
+bus:outside("gateway", { key_lifetime = 1e10 })
 local web, store, provider, Patron = require "lib.web", require "lib.store", require "lib.provider", require "lib.patron"
 local on, conflict, unknown = store.on, web.conflict, web.unknown
 

@@ -1,6 +1,6 @@
 -- Tells patrons by mail what has happened to their loans, holds and payments.
 bus:register("notices")
-bus:outside("mailer")
+bus:outside("mailer", { key_lifetime = 1e10 })
 local web, store, provider, Patron = require "lib.web", require "lib.store", require "lib.provider", require "lib.patron"
 local conflict, unknown = web.conflict, web.unknown
 

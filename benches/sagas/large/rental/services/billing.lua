@@ -1,6 +1,6 @@
 -- Invoices, deposits, refunds and the customers' credit.
 bus:register("billing")
-bus:outside("gateway")
+bus:outside("gateway", { key_lifetime = 1e10 })
 local app = require "lib.app"
 local when, conflict, becomes = app.when, app.conflict, app.becomes
 local Invoice, Deposit = app.stream("invoice"), app.stream("deposit")

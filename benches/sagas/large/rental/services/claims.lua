@@ -1,6 +1,6 @@
 -- Damage claims, and the insurer's part in them.
 bus:register("claims")
-bus:outside("insurer")
+bus:outside("insurer", { key_lifetime = 1e10 })
 local app = require "lib.app"
 local when, conflict = app.when, app.conflict
 local Claim = app.stream("claim")

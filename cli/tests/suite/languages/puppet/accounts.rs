@@ -24,6 +24,24 @@ pub(super) struct Account {
     name: String,
 }
 
+/// A service that states nothing.
+#[derive(Clone)]
+struct Defaults;
+
+impl Service for Defaults {
+    type State = ();
+
+    fn name(&self) -> ServiceName {
+        ServiceName::of("defaults")
+    }
+
+    fn types(&self) -> Vec<EventType> {
+        Vec::new()
+    }
+
+    fn apply(&self, _: &Key, (): &mut (), _: &Event) {}
+}
+
 #[derive(Deserialize)]
 struct Order {
     account: Key,
@@ -35,6 +53,8 @@ struct Order {
     #[serde(default)]
     counts: bool,
     #[serde(default)]
+    unguarded: bool,
+    #[serde(default)]
     otherwise: String,
     end: Option<String>,
     renews: Option<String>,
@@ -44,11 +64,11 @@ impl Service for Accounts {
     type State = Account;
 
     fn name(&self) -> ServiceName {
-        ServiceName::of("accounts")
+        ServiceName::of(self.0.name.as_deref().unwrap_or("accounts"))
     }
 
     fn types(&self) -> Vec<EventType> {
-        let versions = self.0.versions.iter().map(String::as_str);
+        let versions = self.0.versions.iter().chain(&self.0.folds).map(String::as_str);
         FOLDED.into_iter().chain(["Ordered", "Echo", "Told", "Answered"]).chain(versions).map(EventType::of).collect()
     }
 
@@ -64,7 +84,8 @@ impl Service for Accounts {
     }
 
     fn apply(&self, key: &Key, account: &mut Account, event: &Event) {
-        if !FOLDED.contains(&event.event_type.as_str()) {
+        if !FOLDED.into_iter().chain(self.0.folds.iter().map(String::as_str)).any(|it| it == event.event_type.as_str())
+        {
             return;
         }
         if self.0.says_folds {
@@ -142,19 +163,27 @@ impl Service for Accounts {
     }
 
     fn start(&self) -> dacapo_service::Start {
-        self.0.start
+        self.0.start.unwrap_or_default()
+    }
+
+    fn is_start_stated(&self) -> bool {
+        self.0.start.is_some()
+    }
+
+    fn retired(&self) -> Vec<EventType> {
+        self.0.retired.iter().map(|it| EventType::of(it.as_str())).collect()
     }
 
     fn retries_parked(&self) -> bool {
-        self.0.retry_parked
+        self.0.retry_parked.unwrap_or_else(|| Defaults.retries_parked())
     }
 
     fn outsides(&self) -> Vec<ServiceName> {
         self.0.outside.iter().map(|_| ServiceName::of("mail")).collect()
     }
 
-    fn key_lifetime(&self, _: &ServiceName) -> Option<Duration> {
-        self.0.key_lifetime.map(Duration::from_secs_f64)
+    fn key_lifetime(&self, outside: &ServiceName) -> Option<Duration> {
+        self.0.key_lifetime.map(Duration::from_secs_f64).or_else(|| Defaults.key_lifetime(outside))
     }
 
     fn holds_unauthorized(&self, _: &ServiceName) -> bool {
@@ -184,7 +213,9 @@ fn carry_out(order: Order, context: &mut Context<'_, Account>) -> Result<Option<
     if let Some(reads) = &order.renews {
         return renew(order.account, reads, context).map(|()| None);
     }
-    let Account { balance, name } = context.state(&order.account)?;
+    let account = &order.account;
+    let Account { balance, name } =
+        if order.unguarded { context.state_unguarded(account)? } else { context.state(account)? };
     let mut balance_of = |key: Option<Key>| key.map(|key| context.state(&key).map(|it| it.balance)).transpose();
     if balance_of(order.needs)? == Some(0) {
         return Err(Interrupt::Failed("not yet".to_owned()));

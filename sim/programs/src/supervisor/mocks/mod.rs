@@ -184,6 +184,12 @@ impl Run<'_> {
     pub(super) fn observe_call(&mut self, event: &Arc<Event>) -> io::Result<()> {
         let now_us = self.plan_us();
         let Some(Call { outside, .. }) = self.mocks.calls.observe(event, now_us) else { return Ok(()) };
+        if dacapo_core::call::key_lifetime(event).is_none() {
+            let sentence =
+                format!("in {}, {}", event.source, dacapo_core::call::key_lifetime_missing(outside.as_str()));
+            self.ending.get_or_insert(Ending::Unusable(sentence));
+            return Ok(());
+        }
         if self.request.is_test_run() || self.specs.iter().any(|it| it.mock.is_some() && it.written_name() == outside) {
             return Ok(());
         }

@@ -1,4 +1,4 @@
-bus:register("welcome", { retry_parked = true })
+bus:register("welcome")
 bus:outside("mail", { key_lifetime = 86400 })
 
 bus:add_route("/guests/{name}", POST, function(method, route, args, data)

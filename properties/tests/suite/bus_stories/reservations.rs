@@ -1,0 +1,54 @@
+//! A handler that reads a key which others keep writing.
+
+use std::time::Duration;
+
+use dacapo_core::{
+    EventType, NewEvent,
+    bus::ConnId,
+    wire::{Complete, Deliver, FromBus},
+};
+
+use super::world::{World, event, guard, produced, with_one_delivery};
+
+fn complete_having_read(world: &mut World, conn: ConnId, deliver: &Deliver, version: u64) -> Vec<FromBus> {
+    let complete = Complete::new(deliver.event.position, deliver.token, vec![produced("decided", "k")]);
+    world.say(conn, Complete { guards: vec![guard("hot", version)], ..complete });
+    world.heard(conn)
+}
+
+/// The delivery has met four conflicts, and `hot` is at version 4.
+fn after_conflicts() -> (World, ConnId, Deliver) {
+    let (mut world, conn, deliver) = with_one_delivery();
+    for version in 0..4 {
+        world.publish(vec![sale(version)]);
+        assert!(matches!(complete_having_read(&mut world, conn, &deliver, version)[..], [FromBus::Conflict(_)]));
+    }
+    (world, conn, deliver)
+}
+
+/// An event of `hot` that the service does not take.
+fn sale(number: u64) -> NewEvent {
+    NewEvent { event_type: EventType::of("Sold"), ..event(&format!("hot-{number}"), "hot") }
+}
+
+fn last_ids(world: &World) -> Vec<&str> {
+    world.log.events().iter().rev().take(2).map(|event| event.id.as_str()).collect()
+}
+
+#[test]
+fn after_four_conflicts_a_handler_goes_before_the_writers() {
+    let (mut world, conn, deliver) = after_conflicts();
+    assert!(world.publish(vec![sale(4)]).is_empty());
+    assert!(matches!(complete_having_read(&mut world, conn, &deliver, 4)[..], [FromBus::Completed(_)]));
+    assert_eq!(last_ids(&world), ["hot-4", "decided"]);
+}
+
+#[test]
+fn a_slow_handler_holds_the_writers_up_once_and_briefly() {
+    let (mut world, conn, deliver) = after_conflicts();
+    assert!(world.publish(vec![sale(4)]).is_empty());
+    world.pass(Duration::from_millis(100));
+    assert_eq!(last_ids(&world), ["hot-4", "hot-3"]);
+    assert!(matches!(complete_having_read(&mut world, conn, &deliver, 4)[..], [FromBus::Conflict(_)]));
+    assert_eq!(world.publish(vec![sale(5)]).len(), 1);
+}
