@@ -75,8 +75,6 @@ bus:add_event_listener("PendingTransaction", function(event_type, key, correlati
   local sender, recipient = "acc-" .. order.from, "acc-" .. order.to
   local reason, message = objection(order, redis:get(sender), redis:get(recipient))
   if reason then
-    bus:guard(sender)
-    bus:guard(recipient)
     bus:send("RejectedTransaction", key, false, correlation, { reason = reason, message = message })
     return
   end

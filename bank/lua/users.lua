@@ -54,7 +54,6 @@ bus:add_route("/users/{id}/accounts", POST, function(method, route, args, data)
   if redis:get(key) then
     return check.refuse(HTTP_CONFLICT, "account " .. data.account .. " was asked for already; go on with it, or choose another id for a further one")
   end
-  bus:guard("user-" .. args.id)
   bus:send("AccountCreationRequest", key, false, nil,
     { user = args.id, account = data.account, name = name, request = bus:idempotency_key() })
   return HTTP_ACCEPTED, { user = args.id, account = data.account, status = "requested" }

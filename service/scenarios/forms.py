@@ -52,13 +52,13 @@ def an_unreadable_event_that_was_completed_can_be_skipped(world):
     same(service.state(), 200)
 
 
-def refusal_of(service, key):
-    """What a reader of a key gets, if that is to be repeated."""
+def is_refused(service, key):
+    """Whether a reader of a key is told to try again, since it holds `Credited`."""
     if service.has_routes:
         status, body, _ = ask(service.port, "GET", f"/state/{key}")
-        return status == 503 and body["error"]
+        return status == 503 and f"{key} holds Credited" in body["error"]
     state = service.state(key)
-    return isinstance(state, tuple) and state[0] == "Unanswered" and state[1]
+    return isinstance(state, tuple) and state[0] == "KeyRefused"
 
 
 @rule()
@@ -74,7 +74,7 @@ def a_key_with_a_dropped_type_is_refused(world):
     service.logs("does not fold Credited")
     world.publish(deposit(1), order("o", 6), order("p", 3, account="bob"))
     same(world.decided(1, "bob"), [("Withdrawn", 3)])
-    assert "ann holds Credited" in refusal_of(service, "ann")
+    assert is_refused(service, "ann")
     until(lambda: [it for it in service.relay.all("nack") if "ann holds Credited" in it["reason"] and it["pause_ms"]], "a pause")
     same((world.decided(), world.events(type="$Parked"), service.stop()), ([], [], 0))
     service = world.service("three", retired=["Credited"])
@@ -93,7 +93,7 @@ def an_older_release_leaves_such_keys_to_the_newer(world):
     world.service("two", folds=["Credited"])
     world.handled(world.publish(event("Credited", "ann", {"amount": -5})))
     old.relay.cut()
-    until(lambda: "ann holds Credited" in (refusal_of(old, "ann") or ""), "the old release refuses the key")
+    until(lambda: is_refused(old, "ann"), "the old release refuses the key")
     world.publish(*(order(f"o-{n}", 5) for n in range(6)))
     same((world.decided(6), world.events(type="$Parked")), ([("Declined", 5)] * 6, []))
 

@@ -33,7 +33,7 @@ def a_refusal_is_in_doubt_after_an_attempt_that_may_have_acted(world):
     Log each final status that is no 2xx."""
     service, _ = begin(world, in_turn)
     shorten_pauses(service)
-    refused, unknown = ["/400", "/403", "/429/404", "/429/402"], ["/closed/401", "/500/402", "/504/429/422", "/303", "/424"]
+    refused, unknown = ["/400", "/403", "/429/404", "/429/402"], ["/closed/403", "/500/402", "/504/429/422", "/303", "/424"]
     expect(world, dict.fromkeys(refused, "refused") | dict.fromkeys(unknown, "unknown") | {"/closed/409/409/201": "done"})
     service.logs("status 403, and is refused")
     service.logs("status 422, and may have taken effect")
@@ -69,11 +69,11 @@ def a_delivery_to_another_courier_is_an_attempt_in_doubt(world):
     says that the call is untried."""
     never = barrier(world)
     one, outside = begin(world, lambda it: (it.earlier or never.wait()) and in_turn(it), grace=0)
-    world.publish(told("k", calls=[{"path": "/closed/409/401", "timeout": PATIENCE}]))
+    world.publish(told("k", calls=[{"path": "/closed/409/403", "timeout": PATIENCE}]))
     outside.until(1)
     one.kill()
     two = world.service("two", outside=outside.address)
-    same(heard(world, "k"), [(401, "unknown")])
+    same(heard(world, "k"), [(403, "unknown")])
 
     # Its refusal is certain when it comes, but the completion is lost, and another courier makes the call.
     outside.answer = lambda request: never.wait() and b"" if request.earlier == 1 else reply(400)

@@ -72,6 +72,25 @@ bus:add_event_listener("Charged", function(_, key, _, it) bus:send(it.status and
 }
 
 #[test]
+fn a_listener_that_reads_a_key_which_all_write_finishes() {
+    let service = r#"
+bus:add_rebuild_handler("Counted", function(_, key) redis:set(key, (redis:get(key) or 0) + 1) end)
+bus:add_event_listener("Placed", function(_, key)
+  bus:send("Numbered", key, true, nil, { after = redis:get("total") or 0 })
+  bus:send("Counted", "total", true, nil, {})
+end)"#;
+    let workload = r#"bus:workflow("orders", { begins = "Placed", ends = "Numbered" })
+bus:at_the_end("numbers_differ", function(events)
+  local next = 0
+  for _, it in ipairs(events) do
+    if it.type == "Numbered" then assert(it.data.after == next) next = next + 1 end
+  end
+  return true
+end)"#;
+    assert_prints(&simulated(service, workload, &CALM), 0, &["8 ids judged, 0 undecided"]);
+}
+
+#[test]
 fn a_campaign_needs_the_key_lifetimes() {
     let found = simulated(r#"bus:outside("cards")"#, "bus:outside('cards', function() return HTTP_OK, {} end)", &CALM);
     assert_prints(&found, 2, &["cards has no key lifetime", "key_lifetime = 86400"]);

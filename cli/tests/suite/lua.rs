@@ -185,7 +185,7 @@ fn a_newcomer_finds_the_first_bug() {
 
     let script = shop.join("services/shop.lua");
     let text = fs::read_to_string(&script).expect("is there");
-    let wrong = text.replace("\"shelf-\" .. args.id, false,", "\"shelf-\" .. args.id, true,");
+    let wrong = text.replace("redis:get(\"shelf-\" .. args.id) or", "redis:get_unguarded(\"shelf-\" .. args.id) or");
     assert_ne!(text, wrong, "the README says which place to change");
     fs::write(&script, wrong).expect("can be written");
     let found = run(&shop, &simulated);

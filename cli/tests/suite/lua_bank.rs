@@ -111,8 +111,9 @@ fn a_script_of_ones_own_in_the_bank_fails_with_its_line() {
     fs::create_dir_all(scratch.path().join("lib")).expect("can be made");
     for file in ["accounts.lua", "users.lua", "transactions.lua", "lib/check.lua"] {
         let right = fs::read_to_string(ours.join(file)).expect("is there");
-        let wrong =
-            right.replace("bus:send(\"ConfirmedDebit\", sender, false,", "bus:send(\"ConfirmedDebit\", sender, true,");
+        let wrong = right
+            .replace("bus:send(\"ConfirmedDebit\", sender, false,", "bus:send(\"ConfirmedDebit\", sender, true,")
+            .replace("redis:get(sender)", "redis:get_unguarded(sender)");
         fs::write(scratch.path().join(file), wrong).expect("can be written");
     }
     let bank = lua::bank_in(scratch.path()).expect("the scripts load");
@@ -121,7 +122,7 @@ fn a_script_of_ones_own_in_the_bank_fails_with_its_line() {
         .find_map(|seed| run(&bank, &Plan::draw(&bank, seed, &Profile::swarm()), &options).expect("a plan").violation)
         .expect("it is found within 200 seeds");
     assert_eq!(violation.property, "no_overdraft");
-    assert!(violation.message.contains("; sent at accounts.lua:85"), "{}", violation.message);
+    assert!(violation.message.contains("; sent at accounts.lua:83"), "{}", violation.message);
     assert!(lua::bank_in(&scratch.path().join("lib")).is_err(), "there are no services in it");
 }
 

@@ -143,7 +143,7 @@ fn a_short_campaign_of_only_light_seeds_warns_of_that() {
 #[test]
 fn services_in_lua_leave_out_a_kind_of_fault_by_a_flag_or_in_their_workload() {
     let service = "bus:register('shop')
-        bus:outside('bank')
+        bus:outside('bank', { key_lifetime = 1e10 })
         bus:add_route('/pay', POST, function() bus:call('bank', 'till', { path = '/pay', answer = 'Paid' }) return 202 end)
         bus:add_event_listener('Paid', function() end)";
     let workload = "bus:actions({ service = 'shop', 'POST /pay' }) bus:outside('bank', function() return 201, {} end)";
@@ -231,7 +231,7 @@ const LETTERS: &str = "abcdefghijklmnopqrst";
 fn long_list(name: &str, flags: &str) -> Scratch {
     let each = format!("for letter in ('{LETTERS}'):gmatch('.') do");
     let service = format!(
-        "bus:register('shop') bus:outside('bank') {each} bus:add_route('/do/' .. letter, POST, function() return 200 end) end"
+        "bus:register('shop') bus:outside('bank', {{ key_lifetime = 1e10 }}) {each} bus:add_route('/do/' .. letter, POST, function() return 200 end) end"
     );
     let workload = format!(
         "-- sim: {flags}\nlocal list = {{ service = 'shop' }} {each} list[#list + 1] = 'POST /do/' .. letter end bus:actions(list)"

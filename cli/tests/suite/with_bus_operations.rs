@@ -80,7 +80,7 @@ bus:outside("psp", function(call)
 end)
 bus:sometimes("a kept header", function(it) return it.type == "said" and it.text == "{'charge-id': 'c-7'}" end)"#;
     let service = CHARGES
-        .replace(r#"/v1")"#, r#"/v1", key_header="Request-Id", response_headers=["Charge-Id"])"#)
+        .replace("1e10)", r#"1e10, key_header="Request-Id", response_headers=["Charge-Id"])"#)
         .replace("step: None if", "step: print(dacapo.Outcome.of(event).headers, flush=True) if");
     let flags = ["--program", "shop=PYTHON shop.py", "--faults", "restore,outside-busy", "--strict"];
     let Some(passed) = simulated(&Trial::of("bus-headers"), &service, WORKLOAD, &flags) else { return };

@@ -23,7 +23,11 @@ service.fold("Asked", (count) => count + 1);
 service.on("Asked", async (event, step) => { step.emit("Counted", `of-${event.key}`, await step.state("k0")); });
 await service.run();"#;
 
-const OUTAGE: &str = "assert event.key == 'k0' or time.monotonic() > begun + 20, 'the provider is down'; step.emit";
+/// The service in Python with a handler that fails for a while, and whose parked keys do not heal.
+fn with_outage() -> String {
+    const OUTAGE: &str = "assert event.key == 'k0' or time.monotonic() > begun + 20, 'the provider is down'; step.emit";
+    PYTHON.replace("step.emit", OUTAGE).replace("lambda: 0", "lambda: 0, retry_parked=False")
+}
 
 const MISSED: [&str; 2] = ["VIOLATED no_duplicate_processing", "never went into that state"];
 const DOUBLED: [&str; 4] =
@@ -195,7 +199,7 @@ fn a_key_that_production_would_have_left_parked_is_named_and_fails_no_strict_cam
     let Some(subject) = Subject::in_python("parked") else { return };
     let named =
         ["left keys parked", "seed 1: the key k1 of counts was parked at Asked (version 1)", "the provider is down"];
-    assert_prints(&subject.with("counts.py", "step.emit", OUTAGE), 0, &named);
+    assert_prints(&subject.with("counts.py", PYTHON, &with_outage()), 0, &named);
 }
 
 /// The warning goes past what Cargo captures, so the test reads it from a process of its own.
@@ -208,7 +212,7 @@ fn a_check_in_rust_warns_of_a_parked_key() {
         let output = test.arg("a_check_in_rust_warns_of_a_parked_key").env(IS_CHILD, "1").output().expect("starts");
         return assert_prints(&(code(&output), stderr(&output)), 0, &["seed 7: the key k1 of counts was parked"]);
     }
-    let counts = executable("counts", 1, &python).argument("-Bc").argument(PYTHON.replace("step.emit", OUTAGE));
+    let counts = executable("counts", 1, &python).argument("-Bc").argument(with_outage());
     let event = json!({ "events": [{ "id": "e", "type": "Asked", "key": "k1", "source": "test" }] });
     Simulation::of_programs([counts.variable("PYTHONPATH", concat!(env!("CARGO_MANIFEST_DIR"), "/../service/python"))])
         .with_bus()

@@ -17,10 +17,10 @@ const FLOAT_DIGITS: usize = 15;
 
 /// The long numbers that a call has received, by the bits of their floats.
 #[derive(Debug, Default)]
-pub(super) struct LongNumbers(BTreeMap<u64, Received>);
+pub(super) struct LongNumbers(BTreeMap<u64, LongNumber>);
 
 #[derive(Debug)]
-struct Received {
+struct LongNumber {
     text: String,
     /// A different number that has the same float.
     twin: Option<String>,
@@ -33,7 +33,7 @@ impl LongNumbers {
             return;
         }
         for (text, float) in floats(json).filter(|(text, float)| is_long(text, *float)) {
-            self.0.entry(float.to_bits()).or_insert_with(|| Received { text: text.to_owned(), twin: None });
+            self.0.entry(float.to_bits()).or_insert_with(|| LongNumber { text: text.to_owned(), twin: None });
         }
         for (text, float) in floats(json) {
             if let Some(received) = self.0.get_mut(&float.to_bits())
@@ -78,12 +78,12 @@ impl LongNumbers {
         }
     }
 
-    fn find(&self, value: &Value) -> Option<&Received> {
+    fn find(&self, value: &Value) -> Option<&LongNumber> {
         self.0.get(&value.as_f64().filter(|_| value.is_f64())?.to_bits())
     }
 }
 
-impl Received {
+impl LongNumber {
     fn digits(&self) -> Result<&str, String> {
         let Self { text, twin } = self;
         twin.as_ref().map_or(Ok(text), |twin| {

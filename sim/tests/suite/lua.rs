@@ -55,7 +55,9 @@ fn the_same_plan_runs_the_same_on_both_engines() {
 
 #[test]
 fn a_balance_that_is_read_without_guard_is_found() {
-    let wrong = planted("bus:send(\"PaidOut\", data.from, false,", "bus:send(\"PaidOut\", data.from, true,");
+    let implicit = PURSES.replace("bus:send(\"PaidOut\", data.from, false,", "bus:send(\"PaidOut\", data.from, true,");
+    assert_eq!(first_failure(&scenario(&implicit), 8), None);
+    let wrong = scenario(&implicit.replace("redis:get(data.from)", "redis:get_unguarded(data.from)"));
     is_found(&wrong, "no_purse_owes", &["PaidOut on purse-", "workload.lua:", "sent at purses.lua:27"]);
 }
 
@@ -94,7 +96,7 @@ fn an_effect_outside_the_transaction_is_found() {
 fn a_receipt_that_is_answered_by_sending_again_with_any_is_found() {
     let wrong = planted(
         "bus:send(\"PaymentAsked\", \"again-\" .. correlation, true, nil, { from = key, pence = data.pence })",
-        "bus:send(event_type, key, true, correlation, data)",
+        "redis:get_unguarded(key) bus:send(event_type, key, true, correlation, data)",
     );
     is_found(&wrong, "no_purse_owes", &["PaidOut on purse-", "sent at purses.lua:34"]);
 }

@@ -119,9 +119,11 @@ fn a_late_charge_arrives_after_its_refund() {
 }
 
 #[test]
-fn a_charge_whose_response_breaks_off_stays_done_on_every_engine() {
+fn a_charge_whose_response_breaks_off_is_asked_again_on_every_engine() {
     for engine in [Engine::Event, Engine::Stack, Engine::Turmoil] {
-        order_with(Harm::OutsideBreaksOff { share_permille: 1_000 }, 2, &["/charge"]).engine(engine).check(seed(1));
+        order_with(Harm::OutsideBreaksOff { share_permille: 1_000 }, 2, &["/charge", "/charge"])
+            .engine(engine)
+            .check(seed(1));
     }
 }
 

@@ -25,6 +25,10 @@ impl Service for Counts {
         vec![EventType::of("Shared"), EventType::of(self.0)]
     }
 
+    fn retired(&self) -> Vec<EventType> {
+        if self.0 == "New" { vec![EventType::of("Old")] } else { Vec::new() }
+    }
+
     fn apply(&self, _: &Key, count: &mut u64, _: &Event) {
         *count += 1;
     }

@@ -1,3 +1,5 @@
 -- In this directory, `dacapo sim` takes its flags from the next line.
 -- sim: --with-bus --program "NAME:2=.venv/bin/python api.py" --directory NAME:.
+-- Python does not sync its bytecode, so a power cut could damage it.
+-- sim: --variable NAME:PYTHONDONTWRITEBYTECODE=1
 

@@ -74,6 +74,12 @@ fn the_service_in_lua_passes_and_fails_with_its_mistake() {
     let project = Project::of("lua");
     project.passes(3);
     let mistake = [r#""Taken", "shelf-" .. args.id, false"#, r#""Taken", "shelf-" .. args.id, true"#];
+    // That mistake alone does no harm any more, since the read is guarded.
+    replace(
+        &project.folder.join("services/stock.lua"),
+        "redis:get(\"shelf-\" .. args.id) or",
+        "redis:get_unguarded(\"shelf-\" .. args.id) or",
+    );
     project.fails_with_mistake("services/stock.lua", mistake, "shelves");
 }
 

@@ -67,6 +67,10 @@ fn a_regression_whose_invariant_is_gone_is_undecided() {
 #[test]
 fn a_campaign_is_inconclusive_for_a_regression_of_the_comparison_with_baselines() {
     let scratch = super::workflows::invoices();
+    let script = scratch.join("services/billing.lua");
+    let upgraded =
+        fs::read_to_string(&script).expect("is read").replace(r#"("bank")"#, r#"("bank", { key_lifetime = 1e10 })"#);
+    fs::write(script, upgraded).expect("is written");
     fs::create_dir(scratch.join("regressions")).expect("can be made");
     put("38c33229", "workflows/stuck.json", &scratch.join("regressions/stuck.json"));
     says(3, &scratch, "sim -j1 --seeds 2 --profile calm", "regressions/stuck.json: its check");

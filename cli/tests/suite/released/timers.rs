@@ -71,6 +71,12 @@ pub(super) fn make_the_calls(directory: &Path, script: &str, store: &str, sent: 
     let provider = TcpListener::bind("127.0.0.1:0").expect("listens");
     let outside = format!("payments=http://{}", provider.local_addr().expect("has one"));
     put_text(script, &directory.join(script));
+    // The upgrade steps for a service that makes calls.
+    let upgraded = std::fs::read_to_string(directory.join(script))
+        .expect("is read")
+        .replace(r#"outside("payments")"#, r#"outside("payments", { key_lifetime = 1e10 })"#)
+        .replace(r#"register("fees")"#, r#"register("fees", { start = "beginning" })"#);
+    std::fs::write(directory.join(script), upgraded).expect("is written");
     let mut bus = Running::start(directory, &["serve", "--db", store, "--listen", "127.0.0.1:0"]);
     let at = bus.line()["bus"].as_str().expect("says where").replace("http", "ws");
     let mut service = Running::start(directory, &["service", script, "--bus", &at, "--outside", &outside]);

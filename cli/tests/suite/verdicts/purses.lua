@@ -6,7 +6,7 @@ bus:add_rebuild_handler("Moved", function(_, key, _, data)
 end)
 
 local function has(id, pence)
-  return (redis:get("purse-" .. id) or { pence = 0 }).pence >= pence
+  return (redis:get_unguarded("purse-" .. id) or { pence = 0 }).pence >= pence
 end
 
 bus:add_route("/purses/{id}/fill", POST, function(_, _, args, data)

@@ -104,7 +104,7 @@ fn one_success_releases_all_but_poison_which_is_not_parked_twice() {
     world.complete(conn, &probe, Vec::new());
     assert_eq!(work(&mut world, conn, "poison"), ["ann", "ann-2"]);
     assert_eq!(parked_count(&mut world), 1);
-    assert_eq!(world.system_events()[1..], ["$Parked", "$Parked", "$Parked", "$Retried", "$Retried"]);
+    assert_eq!(world.system_events()[1..], ["$ProbesBegun", "$Parked", "$Parked", "$Parked", "$Retried", "$Retried"]);
 }
 
 #[test]

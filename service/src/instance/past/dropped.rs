@@ -28,7 +28,7 @@ pub(super) struct DroppedEvents {
 /// What the events on a service's reserved key say of its types.
 #[derive(Default, Deserialize)]
 #[serde(default)]
-struct Listed {
+struct TypeHistory {
     types: Vec<EventType>,
     given_up: Vec<EventType>,
     #[serde(flatten)]
@@ -41,7 +41,7 @@ impl DroppedEvents {
         let (mut taken, mut record) = (BTreeSet::new(), FoldRecord::default());
         let types = ["$ServiceRegistered", "$TypesChanged", FOLDS_ADDED].map(EventType::of).into();
         each_event(log, Query { key: Some(service_key(&service)), types, ..Query::default() }, |event| {
-            let listed: Listed = event.data.to().unwrap_or_default();
+            let listed: TypeHistory = event.data.to().unwrap_or_default();
             taken.extend(listed.types.into_iter().chain(listed.given_up));
             if !listed.record.folds.is_empty() {
                 record = listed.record;

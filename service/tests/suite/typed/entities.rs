@@ -194,7 +194,7 @@ fn a_strict_service_refuses_a_dropped_type_that_another_entity_still_has() {
     let show = |step: &mut Step<(Order, Bill)>, id: Id<BillEvent>| Ok(Response::json(200, step.state(&id)?));
     let shop = Typed::new("shop").get("/bills/{id}", show);
     for (shop, status) in
-        [(shop.clone(), 200), (shop.clone().strict(), 500), (shop.strict().retired(["Cancelled"]), 200)]
+        [(shop.clone(), 200), (shop.clone().strict(), 503), (shop.strict().retired(["Cancelled"]), 200)]
     {
         Fixture::of(shop)
             .given([fact(1, PaymentEvent::Cancelled)])

@@ -77,30 +77,28 @@ async fn after_update(next: impl Service) -> ([String; 2], MemoryStore) {
 }
 
 #[tokio::test]
-async fn a_strict_release_stops_only_the_keys_that_hold_a_dropped_type() {
-    for ([closed, open], _) in [after_update(renamed().strict()).await, after_update(removed().strict()).await] {
-        assert!(closed.starts_with(r#"500 {"error":"account-1 holds Closed at"#), "{closed}");
+async fn a_release_stops_only_the_keys_that_hold_a_dropped_type() {
+    for ([closed, open], _) in [after_update(renamed()).await, after_update(removed()).await] {
+        assert!(closed.starts_with(r#"503 {"error":"account-1 holds Closed, which"#), "{closed}");
         assert_eq!(open, "200 1");
     }
 }
 
 #[tokio::test]
-async fn a_dropped_type_stops_nothing_if_it_is_an_alias_or_retired_or_the_release_is_not_strict() {
+async fn a_dropped_type_stops_nothing_if_it_is_an_alias_or_retired() {
     assert_eq!(after_update(with_alias().strict()).await.0, ["200 1", "200 1"]);
     assert_eq!(after_update(renamed().strict().retired(["Closed"])).await.0, ["200 0", "200 1"]);
-    assert_eq!(after_update(renamed()).await.0, ["200 0", "200 1"]);
 }
 
 #[tokio::test]
-async fn a_rehearsal_names_a_dropped_type_and_finds_a_difference_only_if_the_release_is_strict() {
+async fn a_rehearsal_names_a_dropped_type_and_finds_a_difference() {
     let (_, store) = after_update(renamed()).await;
     let rehearse = |code: Code| {
         let found = code.rehearse(&mut *store.reader().unwrap(), Position::ZERO, &Accepted::default()).unwrap();
         let refusal = found.findings.iter().find(|finding| finding.what == "Closed: no longer folded");
         (found.warnings.iter().any(|it| it.starts_with("account-1 holds Closed")), refusal.map(|it| it.verdict))
     };
-    assert_eq!(rehearse(Code::of(renamed())), (true, None));
-    assert_eq!(rehearse(Code::of(renamed().strict())), (true, Some(Verdict::Different)));
+    assert_eq!(rehearse(Code::of(renamed())), (true, Some(Verdict::Different)));
     assert_eq!(rehearse(Code::of(with_alias().strict())), (false, None));
 }
 
@@ -110,7 +108,7 @@ async fn the_log_names_a_dropped_type() {
     after_update(with_alias()).await;
     assert!(!log.has("does not fold"));
     after_update(removed()).await;
-    assert!(log.has("accounts does not fold Closed, which another of its releases takes"));
+    assert!(log.has("accounts does not fold Closed, which another of its releases folds"));
 }
 
 #[cfg(feature = "lua")]

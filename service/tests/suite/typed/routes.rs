@@ -59,17 +59,15 @@ fn a_route_has_the_time_of_its_request() {
 }
 
 #[test]
-fn a_personal_field_that_could_not_be_forgotten_is_written_with_a_warning_unless_the_service_is_strict() {
-    let log = Log::begin();
+fn a_personal_field_that_could_not_be_forgotten_is_not_written() {
     let fetch = |step: &mut Step<()>, file: Id<FileEvent>, Json(from): Json<IpAddr>| {
         step.emit(&file, FileEvent::Fetched { from });
         Ok(Response::json(200, &()))
     };
     let files = Typed::new("files").personal(variant!(FileEvent::Fetched).personal(["from"])).post("/{id}", fetch);
-    Fixture::of(files).when_request("POST", "/1", "192.0.2.1").then_status(200);
-    assert!(log.has(
-        "Fetched may stop its key where it is read, since its personal field `from` cannot be read once it is forgotten"
-    ));
+    let mut files = Fixture::of(files);
+    let body: serde_json::Value = files.when_request("POST", "/1", "192.0.2.1").then_status(500).body();
+    assert!(body.to_string().contains("its personal field `from` cannot be read once it is forgotten"), "{body}");
 }
 
 #[tokio::test]
