@@ -197,7 +197,9 @@ def the_body_of_an_answer_is_text_or_base64_or_left_out(world):
         "/bare-deflate": (zlib.compress(text)[2:-4], {"content_encoding": "deflate"}),
     }
     replies = texts | missing | {path: reply(200, body, **headers) for path, (body, headers) in raw.items()} | {"/large": reply(200, large)}
-    _, outside = begin(world, lambda request: replies[request.path], key_lifetime=0)
+    world.serve()
+    outside = world.server(lambda request: replies[request.path])
+    world.service(outside=outside.address, key_lifetime=0)
     found = outcomes(world, replies)
     same({path: found[path] for path in texts}, dict.fromkeys(texts, {"status": 200, "body": "Zoë"}))
     same([(found[it]["status"], found[it]["body"], "error" in found[it]) for it in missing], [(200, "", True)] * 3)

@@ -131,7 +131,7 @@ pub(crate) fn run(terminal: &Terminal, arguments: &NewArguments) -> anyhow::Resu
     };
     for (file, text) in files {
         let path = folder.join(file.replace("NAME", name));
-        write(&path, &text.replace("PYTHON", python).replace("NAME", name))?;
+        write(&path, &text.replace("PYTHON ", &format!("{python} ")).replace("NAME", name))?;
         terminal.line(format_args!("{} {}", strong("wrote"), path.display()));
     }
     let client_files = match (arguments.what, arguments.language) {

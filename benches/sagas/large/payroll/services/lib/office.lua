@@ -63,7 +63,7 @@ end
 
 -- Returns a function that posts to a provider, and repeats that until `settle(sent, status)` can be told the result.
 function office.provider(name, path, answer, settle)
-  bus:outside(name)
+  bus:outside(name, { key_lifetime = 1e10 })
   local function post(key, sent) bus:call(name, key, { path = path, json = sent, about = sent, answer = answer }) end
   bus:add_event_listener(answer, function(_, key, _, outcome)
     if bus:effect(outcome) == "done" or outcome.status == 402 then
