@@ -55,9 +55,30 @@ pub const UNKNOWN: &str = "$CallUnknown";
 #[doc(hidden)]
 pub const FOR_EVER: Duration = Duration::from_secs(10_000_000_000);
 
-/// How the reason begins for which a lane is parked if its handler asks for a call for an old event, or repeats the work of a former service.
+/// Why a lane is parked at an old event, until an operator decides.
 #[doc(hidden)]
-pub const OLD_CALL_HELD: &str = "its handler would act for an old event: ";
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Hold {
+    /// A former service has done the same for it.
+    Repeat,
+    /// Its handler asks for a call, which no service is known to have made.
+    OldCall,
+}
+
+impl Hold {
+    /// How the reason of such a lane begins.
+    pub const fn reason(self) -> &'static str {
+        match self {
+            Self::Repeat => "its handler would repeat the work for an old event: ",
+            Self::OldCall => "its handler calls for an old event: ",
+        }
+    }
+
+    /// The hold of a lane that is parked for this reason.
+    pub fn of(reason: &str) -> Option<Self> {
+        [Self::Repeat, Self::OldCall].into_iter().find(|hold| reason.starts_with(hold.reason()))
+    }
+}
 
 /// A call of this age raises an alert if it has no key lifetime, since many providers forget a key after a day.
 #[doc(hidden)]

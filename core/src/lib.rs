@@ -65,6 +65,8 @@ pub mod bus;
 pub mod calendar;
 pub mod call;
 mod correlation;
+#[doc(hidden)]
+pub mod derived;
 pub mod details;
 pub mod digest;
 pub mod duration;

@@ -4,7 +4,7 @@ use serde_json::Value;
 
 use crate::{
     bus::PROBED_BY,
-    call::OLD_CALL_HELD,
+    call::Hold,
     event::Event,
     pause::{PAUSED, PausedBy, RESUMED},
 };
@@ -28,13 +28,17 @@ pub(crate) fn restore_advice(courier: &str) -> String {
     )
 }
 
-/// Returns advice for a service whose calls for old events are held.
-pub fn old_call_advice(service: &str) -> String {
-    format!(
-        "If that work was done before, as under a former name of the service, run `dacapo skip {0} --old-events`. To do \
-         it now, run `dacapo retry {0} --all`",
-        quoted(service)
-    )
+/// Returns advice for a service whose work for old events is held.
+pub fn hold_advice(hold: Hold, service: &str) -> String {
+    let [skip, retry] = ["skip", "retry"].map(|verb| format!("`dacapo {verb} {} --old-events`", quoted(service)));
+    match hold {
+        Hold::Repeat => {
+            format!("If that was this service under another name, run {skip}. If not, {retry} does the work")
+        }
+        Hold::OldCall => {
+            format!("No service is known to have made these calls. {retry} makes them, and {skip} leaves them out")
+        }
+    }
 }
 
 impl Notice {
@@ -52,11 +56,12 @@ impl Notice {
         let (service, key) = (field("service"), field("key"));
         let lane = format!("{} {}", quoted(&service), quoted(&key));
         let id = event.causation.as_ref().map_or("", |id| id.as_str());
+        let hold = Hold::of(&field("reason")).filter(|_| event_type == "$Parked").map(|it| hold_advice(it, &service));
         let sentence = match event_type {
-            "$Parked" if field("reason").starts_with(OLD_CALL_HELD) => format!(
+            "$Parked" if hold.is_some() => format!(
                 "the key {key} of {service} is parked at event {id}, since {}. {}",
                 field("reason"),
-                old_call_advice(&service)
+                hold.unwrap_or_default()
             ),
             "$Parked" if data["probed"] == true => format!(
                 "the key {key} of {service} is parked at event {id}, after {} failures: {}; its later events wait; the bus \

@@ -18,6 +18,10 @@ pub const JOINED_BY: &str = "$join";
 /// The message with which a bus refuses what a timer has decided, on a log that [holds timers](Origin::holds_timers).
 pub const TIMERS_HELD: &str = "this log is a fork on which timers have no effect; fork with --timers to change that";
 
+/// The words in a refusal by which clients tell that a tick is not wanted, and has not failed.
+#[doc(hidden)]
+pub const TICKS_HELD: &str = "timers have no effect";
+
 /// The data of `$Forked` and `$Joined`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]

@@ -59,6 +59,19 @@ def a_rename_that_is_rolled_back_makes_no_call_again(world: World) -> None:
 
 
 @rule()
+def a_renamed_service_repeats_no_timer_and_no_tick(world: World) -> None:
+    """A tick that the bus refuses with the words `timers have no effect` has not failed, and waits for the next interval."""
+    world.serve()
+    former = world.service(name="billing", timer=400_000_000)
+    world.handled(world.publish(told("ann", timers=[{"type": "Echo", "after": 9999}])))
+    world.events(1, type="Ticked")
+    former.stop()
+    world.service(timer=400_000_000).logs("billing, which is gone, has run this tick")
+    world.events(1, type="$Parked")
+    same([len(world.events(type=it)) for it in ("Ticked", "$TimerSet")], [1, 1])
+
+
+@rule()
 def a_service_that_asks_for_the_beginning_makes_old_calls(world: World) -> None:
     """Say `start` if the service has stated it, also if it is the beginning."""
     outside = rename_after_calls(world)

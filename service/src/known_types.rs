@@ -18,7 +18,7 @@ use crate::Service;
 
 /// What to do about a dropped type.
 pub(crate) const DROPPED_ADVICE: &str =
-    "fold that type too, in an enum by `#[serde(alias)]`, or declare it as `retired`";
+    "fold that type too, in Rust perhaps as a `#[serde(alias)]`, or declare it as `retired`";
 
 /// The types that one release of a service knows.
 #[doc(hidden)]

@@ -20,9 +20,9 @@ use std::{collections::BTreeSet, fmt, time::Duration};
 use dacapo_core::{
     EventType, InstanceName, Key, Position, ServiceName, WallTime,
     bus::InstanceStatus,
-    call::OLD_CALL_HELD,
+    call::Hold,
     limits::PAGE_EVENTS_MAX,
-    notice::old_call_advice,
+    notice::hold_advice,
     store::{LaneRecord, LookUp, Reader, ServiceRecord, StoreError, service_key},
     why::{self, LaneFacts, OpenCall, ServiceFacts, WaitingEvent, Why},
 };
@@ -291,8 +291,9 @@ impl Overview {
 impl ServiceOverview {
     /// What becomes of its parked keys, or what to decide about them.
     pub fn advice_on_parked(&self) -> Option<String> {
-        if self.parked.iter().any(|parked| parked.reason.starts_with(OLD_CALL_HELD)) {
-            return Some(format!("{}.", old_call_advice(self.name.as_str())));
+        if let Some(hold) = self.parked.iter().filter_map(|parked| Hold::of(&parked.reason)).min() {
+            let keys = if hold == Hold::Repeat { "would repeat work" } else { "call for old events" };
+            return Some(format!("Of the keys that {keys}: {}.", hold_advice(hold, self.name.as_str())));
         }
         let is_probed = self.keys_parked > 0 && self.retries_parked;
         is_probed.then(|| "The bus retries by itself the keys that failures have parked.".to_owned())

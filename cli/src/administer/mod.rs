@@ -11,7 +11,7 @@ use dacapo_core::{
     EventType, Key, NameError, Position, ServiceName,
     bookkeeping::CALL_REQUESTED,
     bus::{TypeStatus, TypesEdit, TypesStatus},
-    call::OLD_CALL_HELD,
+    call::Hold,
     store::Query,
 };
 use dacapo_service::{Client, ClientError, Method};
@@ -64,11 +64,14 @@ pub(crate) struct RetryArguments {
     #[command(flatten)]
     target: TargetArguments,
     /// The parked keys
-    #[arg(value_name = "KEY", value_parser = parse_key, required_unless_present = "all")]
+    #[arg(value_name = "KEY", value_parser = parse_key, required_unless_present_any = ["all", "old_events"])]
     keys: Vec<Key>,
-    /// All parked keys of the service
+    /// All parked keys of the service, except those that are held at old events
     #[arg(long, conflicts_with = "keys")]
     all: bool,
+    /// The keys that are held at old events: those that repeat a former service, or else those that would make calls
+    #[arg(long, conflicts_with_all = ["keys", "all"])]
+    old_events: bool,
 }
 
 /// `skip`
@@ -85,7 +88,7 @@ pub(crate) struct SkipArguments {
     /// The parked keys, or the keys of calls
     #[arg(value_name = "KEY", value_parser = parse_key, required_unless_present = "old_events")]
     keys: Vec<Key>,
-    /// Skip all old events that are held, since the service would make calls for them or repeat a former service
+    /// Skip the old events that are held: those that repeat a former service, or else those that would make calls
     #[arg(long, conflicts_with_all = ["keys", "unreadable", "call"])]
     old_events: bool,
     /// Skip the key's event at this position instead, which the service cannot read; the key need not be parked
@@ -139,8 +142,16 @@ pub(crate) fn types(terminal: &Terminal, arguments: TypesArguments) -> anyhow::R
 /// Delivers parked keys again.
 pub(crate) fn retry(terminal: &Terminal, arguments: RetryArguments) -> anyhow::Result<Exit> {
     let bus = Target::new(&arguments.target)?;
+    if arguments.old_events {
+        return decide_holds(terminal, &bus, "retry", "is delivered again");
+    }
     let keys = if arguments.all {
-        bus.runtime.block_on(bus.client.parked(bus.service)).map_err(cli_error)?
+        let parked = bus.runtime.block_on(bus.client.parked_with_reasons(bus.service)).map_err(cli_error)?;
+        let (held, others): (Vec<_>, Vec<_>) = parked.into_iter().partition(|(_, reason)| Hold::of(reason).is_some());
+        if !held.is_empty() {
+            terminal.note("the keys that are held at old events stay parked; `dacapo why` says what to decide");
+        }
+        others.into_iter().map(|(key, _)| key).collect()
     } else {
         arguments.keys
     };
@@ -150,17 +161,28 @@ pub(crate) fn retry(terminal: &Terminal, arguments: RetryArguments) -> anyhow::R
     bus.unpark(terminal, &keys, "retry", "is delivered again")
 }
 
+/// Retries or skips the keys that are held for one reason. Repeats come first, so that no other work is skipped with them.
+fn decide_holds(terminal: &Terminal, bus: &Target<'_>, verb: &str, result: &str) -> anyhow::Result<Exit> {
+    let parked = bus.runtime.block_on(bus.client.parked_with_reasons(bus.service)).map_err(cli_error)?;
+    let Some(hold) = parked.iter().filter_map(|(_, reason)| Hold::of(reason)).min() else {
+        terminal.line(format_args!("no key of {} is held at an old event", bus.service));
+        return Ok(Exit::Passed);
+    };
+    let held = parked.into_iter().filter(|(_, reason)| Hold::of(reason) == Some(hold));
+    let exit = bus.unpark(terminal, &held.map(|(key, _)| key).collect::<Vec<_>>(), verb, result)?;
+    if hold == Hold::Repeat {
+        terminal.note(
+            "calls for old events that no former service has made stay held; `dacapo why` shows if there are any",
+        );
+    }
+    Ok(exit)
+}
+
 /// Skips the first event of parked keys, or gives up calls.
 pub(crate) fn skip(terminal: &Terminal, arguments: &SkipArguments) -> anyhow::Result<Exit> {
     let bus = Target::new(&arguments.target)?;
     if arguments.old_events {
-        let parked = bus.runtime.block_on(bus.client.parked_with_reasons(bus.service)).map_err(cli_error)?;
-        let held = parked.into_iter().filter(|(_, reason)| reason.starts_with(OLD_CALL_HELD));
-        let keys: Vec<Key> = held.map(|(key, _)| key).collect();
-        if keys.is_empty() {
-            terminal.line(format_args!("no key of {} is held for an old event", bus.service));
-        }
-        return bus.unpark(terminal, &keys, "skip", "goes on without acting for old events");
+        return decide_holds(terminal, &bus, "skip", "goes on without that work");
     }
     let Some(unreadable) = arguments.unreadable else {
         if bus.is_courier()? {

@@ -14,7 +14,7 @@ use super::{
 };
 use crate::{
     bookkeeping::UNREADABLE_SKIPPED,
-    call::OLD_CALL_HELD,
+    call::Hold,
     limits::PAGE_EVENTS_MAX,
     marks::bus as marks,
     names::{InstanceName, Key, ServiceName, TokenName, Version},
@@ -152,8 +152,9 @@ impl Bus {
         // A courier keeps the note of its attempt.
         lane.failures = if is_courier { failures.min(1) } else { 0 };
         lane.disconnects = 0;
-        if reason.as_ref().is_some_and(|reason| reason.starts_with(OLD_CALL_HELD)) {
-            lane.replay_decision = Some(ReplayDecision { skips: skip, through: self.knowledge.position });
+        if let Some(hold) = reason.as_deref().and_then(Hold::of) {
+            lane.replay_decisions[hold as usize] =
+                Some(ReplayDecision { skips: skip, through: self.knowledge.position });
         }
         let cause = first.as_ref().map(|first| (first.event.id.clone(), first.event.correlation.clone()));
         let position = first.as_ref().map(|first| first.event.position);

@@ -11,6 +11,7 @@ use super::{
     deliver::Ending,
     judge::Message,
     replays::ReplayVerdict,
+    reservations::Holder,
 };
 use crate::{
     event::Refusal,
@@ -64,7 +65,6 @@ impl Bus {
         facts: &Facts,
     ) {
         let Complete { position, token, .. } = *complete;
-        self.end_reservation(service, position);
         if let Some(produced) = self.knowledge.done(service, position).or(facts.completed.as_ref()) {
             let produced = produced.to_vec();
             self.mark(marks::COMPLETED_ALREADY);
@@ -206,7 +206,7 @@ impl Bus {
             return;
         }
         self.mark(marks::CONFLICT);
-        self.reserve_guarded_keys(service, complete, conflicts);
+        self.reserve_guarded_keys(Holder::Delivery((service.clone(), complete.position)), &complete.guards, conflicts);
         let deadline = self.now.monotonic + self.config.limits.delivery_deadline;
         self.arm_deadline(service, key, Some(deadline));
         self.send(conn, Conflict { position: complete.position, token: complete.token, heads });

@@ -114,6 +114,9 @@ impl Bus {
         if gives_back {
             return self.enqueue(name, key);
         }
+        if self.move_to_release_with_all_folds(name, key) {
+            return;
+        }
         let Some(lane) = self.lane_mut(name, key) else { return };
         let reason = lane.pending.front().map(|first| crate::personal::redacted(&nack.reason, &first.event));
         lane.paused = reason.map(|reason| reason.chars().take(PAUSE_REASON_CHARS_MAX).collect());

@@ -404,7 +404,12 @@ impl Bus {
 
     /// Removes a lane's owner. Its open deliveries must have been withdrawn before.
     pub(super) fn disown(&mut self, name: &ServiceName, key: &Key) {
-        let Some(Service { lanes, instances, suspects, .. }) = self.services.existing_mut(name) else { return };
+        self.disown_for(name, key, None);
+    }
+
+    /// The same, and gives the lane to this instance.
+    pub(super) fn disown_for(&mut self, name: &ServiceName, key: &Key, next_owner: Option<InstanceName>) {
+        let Some(Service { lanes, instances, suspects, epoch, .. }) = self.services.existing_mut(name) else { return };
         // It is gone if its last event was just skipped.
         let Some(lane) = lanes.get_mut(key) else { return };
         debug_assert!(lane.open.is_empty(), "a lane with an open delivery does not move");
@@ -415,6 +420,10 @@ impl Bus {
             owner.queue.retain(|queued| queued != key);
             suspects.remove(key);
             lane.queued = false;
+        }
+        if next_owner.is_some() {
+            *epoch += 1;
+            (lane.owner, lane.epoch) = (next_owner, *epoch);
         }
         self.enqueue(name, key);
     }

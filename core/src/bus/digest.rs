@@ -107,11 +107,14 @@ impl Bus {
             .hash(to);
         (personal.book.version(), &personal.deferred_reads).hash(to);
         moves.hash(to);
-        for (delivery, reservation) in &reservations.by_delivery {
-            (delivery, &reservation.keys, base.until(reservation.until)).hash(to);
+        for (holder, reservation) in &reservations.by_holder {
+            (holder, &reservation.keys, base.until(reservation.until)).hash(to);
         }
-        for (service, until) in reservations.barred_until.iter().filter(|(_, until)| base.now < **until) {
-            (service, base.until(*until)).hash(to);
+        for (record, conflicts) in &reservations.request_conflicts {
+            (record, conflicts).hash(to);
+        }
+        if let Some(until) = reservations.barred_until.filter(|until| base.now < *until) {
+            base.until(until).hash(to);
         }
         key_timers.digest(base.sequence, to);
         outbox_digest(outbox, &base, to);
@@ -300,6 +303,7 @@ fn service_digest(service: &Service, base: &Base<'_>, to: &mut StableHasher) {
             retries_parked,
             notes_attempts,
             has_states,
+            lacks_folds,
             asks_for_old_calls,
             joined_at: _, // A simulated bus has none.
             grace: grace_ends_at,
@@ -319,7 +323,7 @@ fn service_digest(service: &Service, base: &Base<'_>, to: &mut StableHasher) {
             grace_ends_at.map(|at| base.until(at)),
         )
             .hash(to);
-        (retries_parked, notes_attempts, has_states, asks_for_old_calls).hash(to);
+        (retries_parked, notes_attempts, has_states, lacks_folds, asks_for_old_calls).hash(to);
         (base.until(*ready_since + base.limits.backoff_first), suspect, types, queue.ranked_in(unowned)).hash(to);
     }
 }
@@ -340,14 +344,14 @@ fn lane_digest(lane: &Lane, base: &Base<'_>, to: &mut StableHasher) {
         call,
         parked,
         probe,
-        replay_decision,
+        replay_decisions,
         listed,
         spilled,
         reading,
         queued,
         awaited_type,
     } = lane;
-    (owner, epoch, next_version, attempts, failures, disconnects, awaited_type, paused, replay_decision).hash(to);
+    (owner, epoch, next_version, attempts, failures, disconnects, awaited_type, paused, replay_decisions).hash(to);
     (parked, listed, spilled, queued, deadline.map(|at| base.until(at)), backoff.map(|at| base.until(at))).hash(to);
     // The bus decides nothing by how long a call has waited.
     (pending, open.len(), call.untried_through, parked.as_ref().map(|_| probe)).hash(to);

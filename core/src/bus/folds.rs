@@ -2,6 +2,7 @@
 //!
 //! * A `hello` with folds waits until its service's record has been read.
 //! * A `welcome` has the record if that says more than the `hello`.
+//! * A lane that an instance refuses goes to one that folds all of the record.
 //! * When the record grows, the other instances with states are disconnected. So none of them commits again before it knows.
 
 use super::{
@@ -10,7 +11,7 @@ use super::{
 use crate::{
     event::Data,
     folds::{FOLDS_ADDED, FoldRecord, Folds},
-    names::{InstanceName, ServiceName},
+    names::{InstanceName, Key, ServiceName},
     store::{Page, service_key},
     wire::{ErrorCode, Hello, RECOVERING},
 };
@@ -61,6 +62,20 @@ impl Bus {
             return Err((ErrorCode::TypesDiffer, message, "split the service".to_owned()));
         }
         Ok(Some(record))
+    }
+
+    /// Called when a lane's owner has paused it. Returns whether that owner lacks folds, and another instance has got the lane.
+    pub(super) fn move_to_release_with_all_folds(&mut self, name: &ServiceName, key: &Key) -> bool {
+        let Some(service) = self.services.existing(name) else { return false };
+        let Some(lane) = service.lanes.existing(key) else { return false };
+        let owner = lane.owner.as_ref().and_then(|owner| service.instances.get(owner));
+        let Some(next) = lane.pending.front().filter(|_| owner.is_some_and(|it| it.lacks_folds)) else { return false };
+        // The least busy one, also if it has no credit now.
+        let fitting = service.instances.iter().filter(|(_, it)| it.ready && it.conn.is_some() && !it.lacks_folds);
+        let fitting = fitting.filter(|(_, it)| it.takes(&next.event.event_type));
+        let Some(taker) = fitting.min_by_key(|(_, it)| it.open).map(|(name, _)| name.clone()) else { return false };
+        self.disown_for(name, key, Some(taker));
+        true
     }
 
     /// Writes an extended record, unless the service's registration has just done so.

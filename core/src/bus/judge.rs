@@ -3,7 +3,7 @@
 //! Judging a message needs facts: whether its ids are in the log, the heads of its keys, and whether it was completed before.
 //! These are looked up for all waiting messages together, one look-up at a time. Then the messages are judged strictly first
 //! come, first served. That is stricter than needed (per connection and per key would do), but simple to reason about.
-//! Only a [reservation](super::reservations) lets a completion overtake.
+//! Only a [reservation](super::reservations) lets a message overtake.
 //!
 //! Order of judgement: already completed → fenced → known ids → guards → expectations.
 
@@ -17,10 +17,11 @@ use super::{
     key_timers::Firing,
 };
 use crate::{
-    event::{Guard, NewEvent, Receipt},
+    event::{Guard, NewEvent, Receipt, Refusal},
     limits::{Limits, PUBLISHES_RESERVE_DIVISOR},
     marks::bus as marks,
     names::{InstanceName, ServiceName, Version},
+    origin::TICKS_HELD,
     personal::AffectedKeys,
     planted::Bug,
     store::{Found, LookUp},
@@ -274,7 +275,16 @@ impl Bus {
 
     fn judge_publish(&mut self, conn: ConnId, speaker: Option<&ServiceName>, publish: &Publish, facts: &Facts) {
         let origin = Origin { service: speaker, cause: None, handled: None, is_bus: false, replayer: None };
-        let receipts = match self.admit_batch(&publish.events, &publish.guards, publish.only.as_ref(), facts, &origin) {
+        let outcome = match &facts.former_service {
+            Some(former) => {
+                let why =
+                    format!("{former}, which is gone, has run this tick, so {TICKS_HELD} until the next interval");
+                Outcome::Refused(Refusal::Forbidden, why)
+            }
+            None => self.admit_batch(&publish.events, &publish.guards, publish.only.as_ref(), facts, &origin),
+        };
+        self.count_request_conflict(publish, if let Outcome::Stale { key, .. } = &outcome { Some(key) } else { None });
+        let receipts = match outcome {
             Outcome::Accepted(produced) => {
                 let accepted =
                     |it: Produced| Receipt::Accepted { position: it.position, version: it.version, time: it.time };

@@ -41,6 +41,7 @@ mod existing;
 mod feed;
 mod folds;
 mod forgetting;
+mod former_services;
 mod group_commit;
 mod invariants;
 mod io;

@@ -136,7 +136,7 @@ impl Search<'_> {
         produced.iter().filter_map(|it| self.event(&it.id)).collect()
     }
 
-    fn event(&mut self, id: &EventId) -> Option<Arc<Event>> {
+    pub(super) fn event(&mut self, id: &EventId) -> Option<Arc<Event>> {
         if let Some(event) = self.knowledge.event(id) {
             return Some(Arc::clone(event));
         }

@@ -1,10 +1,13 @@
-//! Lets a handler finish that reads a key which others keep writing.
+//! Lets a handler or a route finish that reads a key which others keep writing.
 //!
-//! After a few conflicts in a row, the keys that a completion only guards are *reserved* for its delivery. A message that writes
-//! one of them waits, with all behind it, and the next completion of that delivery goes first. A reservation is short. If one
-//! lapses, its service gets no other for ten times as long, so a slow handler costs the writers a tenth of their time at most.
+//! After a few conflicts in a row, the keys that its commit only guards are *reserved* for it. A message that writes one of them
+//! waits, with all behind it, and the holder's next commit goes first. A reservation is short. After writers have waited, none is
+//! made for nine times as long, so they lose a tenth of their time at most.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::{
+    collections::{BTreeMap, VecDeque},
+    time::Duration,
+};
 
 use super::{
     Bus,
@@ -12,83 +15,124 @@ use super::{
     timers::Timer,
 };
 use crate::{
+    bookkeeping::REQUEST_ANSWERED,
+    event::Guard,
     names::{Key, Position, ServiceName},
     time::Timestamp,
-    wire::Complete,
+    wire::Publish,
 };
 
 /// Fewer conflicts in a row are bad luck.
 pub(super) const CONFLICTS_MIN: u32 = 4;
 
-/// A reservation must outlast a commit, a read and the handler, so it grows by this with each conflict.
-const LENGTH_PER_CONFLICT: Duration = Duration::from_millis(25);
+/// A reservation must outlast a commit, a read and the handler, so it doubles with each further conflict.
+const LENGTH_FIRST: Duration = Duration::from_millis(100);
 const LENGTH_MAX: Duration = Duration::from_secs(1);
 
-const BARRED_FOR_LENGTHS: u32 = 10;
+const BARRED_FOR_WAITS: u32 = 9;
+
+/// With more requests in conflict than this, their counts begin anew.
+const REQUESTS_COUNTED_MAX: usize = 1_024;
 
 #[derive(Debug, Clone, Default)]
 pub(super) struct Reservations {
-    pub(super) by_delivery: BTreeMap<(ServiceName, Position), Reservation>,
-    pub(super) barred_until: BTreeMap<ServiceName, Timestamp>,
+    pub(super) by_holder: BTreeMap<Holder, Reservation>,
+    /// The conflicts in a row of requests, by the keys of their records.
+    pub(super) request_conflicts: BTreeMap<Key, u32>,
+    pub(super) writers_wait_since: Option<Timestamp>,
+    pub(super) barred_until: Option<Timestamp>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub(super) enum Holder {
+    Delivery((ServiceName, Position)),
+    /// The key of its record.
+    Request(Key),
 }
 
 #[derive(Debug, Clone)]
 pub(super) struct Reservation {
     pub(super) keys: Vec<Key>,
     pub(super) until: Timestamp,
-    length: Duration,
+}
+
+impl Holder {
+    fn of(message: &Message) -> Option<Self> {
+        match message {
+            Message::Complete { service, complete, .. } => Some(Self::Delivery((service.clone(), complete.position))),
+            Message::Publish { publish, .. } => record_key(publish).cloned().map(Self::Request),
+            _ => None,
+        }
+    }
 }
 
 impl Bus {
-    /// Called when a completion has met its delivery's latest conflict.
-    pub(super) fn reserve_guarded_keys(&mut self, name: &ServiceName, complete: &Complete, conflicts: u32) {
+    /// Called when a commit has met its holder's latest conflict.
+    pub(super) fn reserve_guarded_keys(&mut self, holder: Holder, guards: &[Guard], conflicts: u32) {
         let now = self.now.monotonic;
-        let is_barred = self.reservations.barred_until.get(name).is_some_and(|until| now < *until);
-        if conflicts < CONFLICTS_MIN || complete.guards.is_empty() || is_barred {
+        let is_barred = self.reservations.barred_until.is_some_and(|until| now < until);
+        if conflicts < CONFLICTS_MIN || guards.is_empty() || is_barred {
             return;
         }
-        let keys = complete.guards.iter().map(|guard| guard.key.clone()).collect();
-        let length = LENGTH_PER_CONFLICT.saturating_mul(conflicts).min(LENGTH_MAX);
-        let until = now + length;
-        self.reservations.by_delivery.insert((name.clone(), complete.position), Reservation { keys, until, length });
+        let keys = guards.iter().map(|guard| guard.key.clone()).collect();
+        let until = now + LENGTH_FIRST.saturating_mul(2_u32.saturating_pow(conflicts - CONFLICTS_MIN)).min(LENGTH_MAX);
+        self.reservations.by_holder.insert(holder, Reservation { keys, until });
         self.timers.arm(until, Timer::Reservation);
+    }
+
+    /// Called when a publish has been judged. `stale` is the key of its conflict.
+    pub(super) fn count_request_conflict(&mut self, publish: &Publish, stale: Option<&Key>) {
+        let Some(record) = record_key(publish) else { return };
+        let counts = &mut self.reservations.request_conflicts;
+        if !publish.guards.iter().any(|guard| Some(&guard.key) == stale) {
+            counts.remove(record);
+            return;
+        }
+        if counts.len() >= REQUESTS_COUNTED_MAX {
+            counts.clear();
+        }
+        let conflicts = *counts.entry(record.clone()).and_modify(|count| *count += 1).or_insert(1);
+        self.reserve_guarded_keys(Holder::Request(record.clone()), &publish.guards, conflicts);
     }
 
     /// Brings the message to the front of the queue that is to be judged next. Returns false if all must wait.
     pub(super) fn obey_reservations(&mut self) -> bool {
-        let Reservations { by_delivery, barred_until } = &mut self.reservations;
-        if by_delivery.is_empty() {
+        if self.reservations.by_holder.is_empty() {
             return true;
         }
-        by_delivery.retain(|delivery, Reservation { until, length, .. }| {
-            let (is_open, has_lapsed) = (self.open_keys.contains_key(delivery), *until <= self.now.monotonic);
-            if is_open && has_lapsed {
-                barred_until.insert(delivery.0.clone(), *until + *length * BARRED_FOR_LENGTHS);
-            }
-            is_open && !has_lapsed
+        let now = self.now.monotonic;
+        let Reservations { by_holder, writers_wait_since, barred_until, .. } = &mut self.reservations;
+        by_holder.retain(|holder, reservation| match holder {
+            Holder::Delivery(delivery) if !self.open_keys.contains_key(delivery) => false,
+            _ => now < reservation.until,
         });
-        let is_holder = |queued: &QueuedMessage| match &queued.message {
-            Message::Complete { service, complete, .. } => {
-                by_delivery.contains_key(&(service.clone(), complete.position))
-            }
-            _ => false,
-        };
-        let is_reserved = |key: &Key| by_delivery.values().any(|reservation| reservation.keys.contains(key));
-        let waiting = &mut self.inbox.waiting;
-        let Some(front) = waiting.front() else { return true };
-        if is_holder(front) || !front.message.batch().0.iter().any(|event| is_reserved(&event.key)) {
-            return true;
+        let may_go_on = next_in_turn(&mut self.inbox.waiting, by_holder);
+        if !may_go_on {
+            writers_wait_since.get_or_insert(now);
+        } else if let Some(since) = writers_wait_since.take() {
+            *barred_until = Some(barred_until.unwrap_or(now).max(now) + now.since(since) * BARRED_FOR_WAITS);
         }
+        may_go_on
+    }
+}
+
+/// Ends the reservation of the next message, or lets a holder overtake one that writes a reserved key. False if none has come.
+fn next_in_turn(waiting: &mut VecDeque<QueuedMessage>, by_holder: &mut BTreeMap<Holder, Reservation>) -> bool {
+    let is_holder = |queued: &QueuedMessage| Holder::of(&queued.message).is_some_and(|it| by_holder.contains_key(&it));
+    let is_reserved = |key: &Key| by_holder.values().any(|reservation| reservation.keys.contains(key));
+    let Some(front) = waiting.front() else { return true };
+    if !is_holder(front) && front.message.batch().0.iter().any(|event| is_reserved(&event.key)) {
         let index = waiting.iter().position(|queued| queued.look_up.is_none() && is_holder(queued));
         let Some(holder) = index.and_then(|index| waiting.remove(index)) else { return false };
         waiting.push_front(holder);
-        true
     }
+    if let Some(holder) = waiting.front().filter(|it| it.look_up.is_none()).and_then(|it| Holder::of(&it.message)) {
+        by_holder.remove(&holder);
+    }
+    true
+}
 
-    /// Called when a completion is judged.
-    pub(super) fn end_reservation(&mut self, name: &ServiceName, position: Position) {
-        if !self.reservations.by_delivery.is_empty() {
-            self.reservations.by_delivery.remove(&(name.clone(), position));
-        }
-    }
+/// The key of a request's record, if this is the commit of a request. Such commits need no order among each other.
+fn record_key(publish: &Publish) -> Option<&Key> {
+    publish.events.last().filter(|last| last.event_type.as_str() == REQUEST_ANSWERED).map(|last| &last.key)
 }

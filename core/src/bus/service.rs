@@ -20,7 +20,7 @@ use super::{
     moves::MoveVerdict,
     numbered::NumberedMap,
     probes::{Probe, ProbeSchedule},
-    replays::{Registration, ReplayDecision},
+    replays::{Registration, ReplayDecisions},
     takers::WaitingLanes,
     types::LastChange,
     untried_calls::CallsInDoubt,
@@ -254,6 +254,8 @@ pub(super) struct Instance {
     pub(super) notes_attempts: bool,
     /// It has named types that it [folds](super::folds).
     pub(super) has_states: bool,
+    /// Other releases fold further types, so it may refuse keys.
+    pub(super) lacks_folds: bool,
     /// It has stated that it starts at the beginning, so its calls for [old events](super::replays) are meant.
     pub(super) asks_for_old_calls: bool,
     /// Where the log ended at its `hello`, unless the bus is simulated.
@@ -347,7 +349,7 @@ pub(super) struct Lane {
     pub(super) call: CallHistory,
     pub(super) parked: Option<String>,
     pub(super) probe: Probe,
-    pub(super) replay_decision: Option<ReplayDecision>,
+    pub(super) replay_decisions: ReplayDecisions,
     /// It is on the store's list of lanes that are behind.
     pub(super) listed: bool,
     /// Some of its events at or before the service's `loaded` are only in the log, not in memory.

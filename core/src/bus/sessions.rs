@@ -140,6 +140,7 @@ impl Bus {
             instance.retries_parked = capabilities.retry_parked;
             instance.notes_attempts = capabilities.notes_attempts;
             instance.has_states = !folds.is_empty();
+            instance.lacks_folds = folded.as_ref().is_some_and(|record| record.folds != folds);
             instance.asks_for_old_calls = asks_for_old_calls;
             instance.joined_at = joined_at;
         }
@@ -261,6 +262,7 @@ impl Bus {
             retries_parked: false,
             notes_attempts: false,
             has_states: false,
+            lacks_folds: false,
             asks_for_old_calls: false,
             joined_at: Position::ZERO,
             grace: None,

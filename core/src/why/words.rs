@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::{Cause, Ground, LaneFacts, Live, OpenCall, OpenFacts, Outlook, SuspectFacts, Why, service::is_call_of};
 use crate::{
     bus::{InstanceStatus, TypesStatus},
-    call::OLD_CALL_HELD,
+    call::Hold,
     duration,
     names::Version,
 };
@@ -141,9 +141,11 @@ fn diagnose(facts: &LaneFacts, ground: &Ground) -> (Cause, String, String) {
         let why = format!("The key {key} has no event, so {service} has nothing to do on it.");
         return (Cause::NoEvents, why, "Check the key's spelling: GET /v1/keys lists all of them.".to_owned());
     }
-    if let Some(reason) = facts.parked.as_ref().filter(|reason| reason.starts_with(OLD_CALL_HELD)) {
+    if let Some(reason) = &facts.parked
+        && let Some(hold) = Hold::of(reason)
+    {
         let why = format!("The lane {key} of {service} is parked, since {reason}.");
-        return (Cause::Parked, why, format!("{}.", crate::notice::old_call_advice(service.as_str())));
+        return (Cause::Parked, why, format!("{}.", crate::notice::hold_advice(hold, service.as_str())));
     }
     if let Some(reason) = &facts.parked {
         let because = match facts.failures {

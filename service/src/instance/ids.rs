@@ -1,31 +1,15 @@
 //! Derives ids. None is random, so doing the same thing again, after a crash or at another instance, gives the same id.
-//!
-//! Every derived id is `<service>-<32 hex digits>`, at most 97 bytes, so a chain of causes does not make ids grow. The
-//! digits are two digests of the same content with different seeds. With 128 bits, an accidental collision of two ids
-//! is less likely than a broken disk.
 
 use std::{borrow::Cow, collections::BTreeMap, hash::Hash};
 
-use dacapo_core::{CorrelationId, Data, EventId, Key, ServiceName, digest::digest_of};
+pub(crate) use dacapo_core::derived::{Wide, hex, wide};
+use dacapo_core::{
+    CorrelationId, Data, EventId, Key, ServiceName,
+    derived::{derived, tick_id},
+};
 
 use super::context::EmittedEvent;
 use crate::service::{Method, Request, Response};
-
-/// A digest of 128 bits, made of two independent ones.
-pub(crate) type Wide = (u64, u64);
-
-pub(crate) fn wide<T: Hash + ?Sized>(value: &T) -> Wide {
-    (digest_of(0x0DAC_A901, value), digest_of(0x0DAC_A902, value))
-}
-
-pub(crate) fn hex((a, b): Wide) -> String {
-    let digits = |half: u64| (0..16).rev().map(move |place| b"0123456789abcdef"[(half >> (4 * place)) as usize & 15]);
-    String::from_utf8(digits(a).chain(digits(b)).collect()).expect("digits are ASCII")
-}
-
-fn derived(service: &ServiceName, from: Wide) -> String {
-    [service.as_str(), "-", &hex(from)].concat()
-}
 
 /// Returns the id of the event that the handler of `handled` emitted at index `ordinal`. It does not depend on the content:
 /// a handling takes effect once, so the same id can never stand for two contents in the log.
@@ -110,7 +94,7 @@ impl RequestIdentity {
         let (mut counts, mut ids) = (BTreeMap::new(), Vec::new());
         for EmittedEvent { event_type, key, .. } in emitted {
             let index: &mut usize = counts.entry((event_type, key)).or_default();
-            ids.push(EventId::of(derived(service, wide(&("tick", &self.correlation, event_type, key, *index)))));
+            ids.push(tick_id(service, self.correlation.as_str(), event_type, key, *index));
             *index += 1;
         }
         ids

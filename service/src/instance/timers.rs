@@ -9,7 +9,7 @@ use std::{collections::BTreeMap, time::Duration};
 
 use dacapo_core::{
     Now, Position, Timestamp, WallTime,
-    origin::TIMERS_HELD,
+    origin::TICKS_HELD,
     tick::{Cause, TickFailed},
     trace::{Check, What},
     wire::Publish,
@@ -191,10 +191,10 @@ impl AnyInstance {
             }
             return true;
         }
-        // The log is a fork on which timers have no effect. That is neither a failure nor a success.
-        if body.contains(TIMERS_HELD) {
+        // The log is a fork, or a former service has run this tick. That is neither a failure nor a success.
+        if body.contains(TICKS_HELD) {
             if !std::mem::replace(&mut self.timers.logged_held, true) {
-                tracing::warn!("{TIMERS_HELD}");
+                tracing::warn!(timer, "{body}");
             }
             return true;
         }

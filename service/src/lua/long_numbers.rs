@@ -68,13 +68,13 @@ impl LongNumbers {
         Ok(())
     }
 
-    /// Returns a number in the value whose digits a state would lose, since states hold floats.
+    /// Returns a whole number in the value, such as an id, that a state would round. A fraction is a float there, as in any sum.
     pub(super) fn lost_in_state(&self, value: &Value) -> Option<&str> {
         match value {
             _ if self.0.is_empty() => None,
             Value::Array(items) => items.iter().find_map(|item| self.lost_in_state(item)),
             Value::Object(fields) => fields.values().find_map(|field| self.lost_in_state(field)),
-            _ => self.find(value).map(|it| it.text.as_str()).filter(|text| !is_printed_float(text)),
+            _ => self.find(value).map(|it| it.text.as_str()).filter(|text| is_whole(text)),
         }
     }
 
@@ -145,13 +145,6 @@ fn is_long(text: &str, float: f64) -> bool {
         && (is_whole(text) || significant_digits(text) != significant_digits(&format!("{float:e}")))
 }
 
-/// Whether the text is a float with needless digits, such as 0.10000000000000001.
-fn is_printed_float(text: &str) -> bool {
-    let digits = significant_digits(text);
-    let places = digits.len().clamp(1, usize::from(u16::MAX)) - 1;
-    !is_whole(text) && text.parse().is_ok_and(|float: f64| significant_digits(&format!("{float:.places$e}")) == digits)
-}
-
 fn is_whole(text: &str) -> bool {
     !text.contains(['.', 'e', 'E'])
 }
@@ -193,10 +186,8 @@ mod tests {
     }
 
     #[test]
-    fn a_state_takes_what_was_a_float_before() {
-        for (json, is_lost) in
-            [("0.10000000000000001", false), ("900719925474099.31", true), ("18446744073709551616", true)]
-        {
+    fn a_state_takes_a_long_fraction_and_no_long_id() {
+        for (json, is_lost) in [("33.333333333333333333333333333", false), ("18446744073709551616", true)] {
             let seen = Value::from(json.parse::<f64>().unwrap());
             assert_eq!(noted(json).lost_in_state(&seen).is_some(), is_lost, "{json}");
         }

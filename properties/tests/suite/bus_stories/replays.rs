@@ -3,7 +3,7 @@
 use dacapo_core::{
     Data, EventType, InstanceName, Key, NewEvent, ServiceName,
     bus::{Admin, AdminAnswer, ConnId},
-    wire::{Hello, Ready},
+    wire::{Bye, Hello, Ready},
 };
 use serde_json::json;
 
@@ -71,6 +71,28 @@ fn a_call_for_an_old_event_waits_for_an_operator_also_after_a_restart() {
     call_for_all(&mut world, conn);
     assert_eq!(keys_called_for(&world), ["young", "a", "b"]);
     assert!(reasons(&mut world).is_empty());
+}
+
+#[test]
+fn skipping_what_a_former_service_has_done_keeps_what_it_has_left() {
+    let mut world = World::new();
+    let former = instance(&mut world, "till", "Noted", true);
+    world.note("charged", "ann");
+    let deliver = world.delivered(former).remove(0);
+    let call = NewEvent { event_type: EventType::of("CallRequested.till.bank"), ..produced("former", "ann") };
+    world.complete(former, &deliver, vec![call]);
+    world.say(former, Bye {});
+    world.note("left", "ann");
+    world.now.wall.0 += 7_200_000_000;
+    let conn = instance(&mut world, "shop", "Noted", false);
+    call_for_all(&mut world, conn);
+    assert!(reasons(&mut world)[0].contains("till, which is gone"));
+    world.admin(Admin::Skip { service: ServiceName::of("shop"), key: Key::of("ann") });
+    call_for_all(&mut world, conn);
+    assert!(reasons(&mut world)[0].contains("over an hour"));
+    world.admin(Admin::Retry { service: ServiceName::of("shop"), key: Key::of("ann") });
+    call_for_all(&mut world, conn);
+    assert_eq!(keys_called_for(&world), ["ann"]);
 }
 
 #[test]

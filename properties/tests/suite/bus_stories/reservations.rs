@@ -44,6 +44,20 @@ fn after_four_conflicts_a_handler_goes_before_the_writers() {
 }
 
 #[test]
+fn so_does_a_route() {
+    let mut world = World::new();
+    let conn = world.instance("accounts", "one", 8);
+    let commit = || vec![NewEvent { event_type: EventType::of("RequestAnswered"), ..produced("decided", "request-1") }];
+    for version in 0..4 {
+        world.publish(vec![sale(version)]);
+        world.publish_on(conn, commit(), vec![guard("hot", version)]);
+    }
+    assert!(world.publish(vec![sale(4)]).is_empty());
+    world.publish_on(conn, commit(), vec![guard("hot", 4)]);
+    assert_eq!(last_ids(&world), ["hot-4", "decided"]);
+}
+
+#[test]
 fn a_slow_handler_holds_the_writers_up_once_and_briefly() {
     let (mut world, conn, deliver) = after_conflicts();
     assert!(world.publish(vec![sale(4)]).is_empty());
