@@ -1,6 +1,6 @@
 //! Brings a cache up to date with its log, a batch at a time.
 //!
-//! * The fold restarts if the rules have changed, if the log no longer has the last folded event, or if a person is forgotten.
+//! * The fold restarts if the rules have changed, if the log no longer has the last folded event, or if values are forgotten.
 //! * A batch ends between two commits, unless one of them alone is too long. The events of a commit have the same time.
 //! * A rule judges a request before its events, but the request's record comes after them in the log. So if a page ends within
 //!   a commit, the following events are read too, and no verdict depends on where pages or batches end.
@@ -268,9 +268,11 @@ impl Checker {
         // `first_end` is where the log ended when the fold began. The cache may hold values that were forgotten after that.
         let cursor = head.as_ref().map(|head| head.position.max(head.first_end));
         let types = vec![EventType::of(FORGOTTEN)];
-        let forgotten_since = self.source.query(&Query { cursor, types, limit: 1, ..Query::default() })?;
+        let forgotten_since = self.source.query(&Query { cursor, types, ..Query::default() })?;
         let end = forgotten_since.read_at;
-        let is_usable = |head: &Head| head.position >= head.first_end && forgotten_since.events.is_empty();
+        let has_lost_values =
+            forgotten_since.next.is_some() || forgotten_since.events.iter().any(|it| erases_values(it));
+        let is_usable = |head: &Head| head.position >= head.first_end && !has_lost_values;
         let Some(head) = head.filter(is_usable) else {
             return Ok(Step { end, ..Step::default() });
         };
@@ -284,6 +286,12 @@ impl Checker {
         let as_of = if head.position >= end { self.end_of_run.unwrap_or(read_time) } else { head.accepted_at };
         Ok(Step { position: head.position, end, is_current: true, as_of, restart: None, folded: 0 })
     }
+}
+
+/// Whether this is a forgetting that may have changed an event.
+fn erases_values(event: &Event) -> bool {
+    event.event_type.as_str() == FORGOTTEN
+        && dacapo_core::personal::AffectedKeys::named_in(event).is_none_or(|keys| !keys.is_empty())
 }
 
 /// Fails if the cache holds less than it did after the last step.
@@ -313,8 +321,7 @@ fn fold_pages(
             if batch.head.position == Position::ZERO || page.read_at < batch.head.first_end {
                 batch.head.first_end = page.read_at;
             }
-            let forgets =
-                |event: &Arc<Event>| event.position > batch.head.first_end && event.event_type.as_str() == FORGOTTEN;
+            let forgets = |event: &Arc<Event>| event.position > batch.head.first_end && erases_values(event);
             if page.events.iter().any(forgets) {
                 return Ok(ReadEnd::Outdated("a person was forgotten"));
             }

@@ -426,6 +426,9 @@ pub(crate) struct ViewArguments {
     /// Show pages only to those who sign in with a token of the store that may read all events
     #[arg(long)]
     pub(crate) auth: bool,
+    /// Listen beyond this machine without --auth, since a proxy in front of the viewer admits only those who may read all events
+    #[arg(long, conflicts_with = "auth")]
+    pub(crate) behind_proxy: bool,
     /// Show the states of keys, computed by the Lua scripts in this directory; `bank:` for the demonstration bank
     #[arg(long, value_name = "DIR")]
     pub(crate) services: Option<PathBuf>,

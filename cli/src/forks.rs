@@ -37,7 +37,7 @@ pub(crate) struct ForkArguments {
     /// Let timers have their effect
     #[arg(long)]
     timers: bool,
-    /// Leave the access tokens valid, for a fork that takes the original's place
+    /// Keep the access tokens and the personal values, for a fork that takes the original's place
     #[arg(long)]
     keep_tokens: bool,
     /// Move the declared personal fields out of old events, so that they can be forgotten; begins a new hash chain
@@ -137,6 +137,9 @@ fn print_summary(terminal: &Terminal, verb: &str, path: &Path, result: &Made, ol
     }
     if *open > 0 {
         terminal.line(format_args!("  {} open", count(*open, "delivery is", "deliveries are")));
+    }
+    if origin.has_placeholders {
+        terminal.line("  its personal values are placeholders, unless they are older than their declaration");
     }
     if origin.holds_timers {
         terminal.line("  timers have no effect on it");

@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     Data, Event, EventType, Expectation, Key,
-    store::{Query, SystemEvent},
+    store::{Query, Reader, StoreError, SystemEvent},
 };
 
 const KEY: &str = "$origin";
@@ -34,6 +34,9 @@ pub struct Origin {
     pub passed_over: u64,
     /// Whether the timers of services are kept from firing.
     pub holds_timers: bool,
+    /// Whether its personal values were left out, so that it must not replace the original.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub has_placeholders: bool,
 }
 
 /// A store that another was made from.
@@ -49,6 +52,11 @@ impl Origin {
     /// Returns the query for the newest event that records an origin.
     pub fn query() -> Query {
         Query { key: Some(Key::of(KEY)), newest_first: true, limit: 1, ..Query::default() }
+    }
+
+    /// Reads the origin of a store, if it has one.
+    pub fn read(store: &mut (impl Reader + ?Sized)) -> Result<Option<Self>, StoreError> {
+        Ok(store.query(&Self::query())?.events.first().and_then(|event| Self::of(event)))
     }
 
     /// Reads the origin from such an event.

@@ -51,6 +51,19 @@ def a_call_and_its_answer_are_the_same_events_in_all_languages(world):
 
 
 @rule()
+def credentials_enter_no_call(world):
+    """Refuse to ask for a call with the header `Authorization`. Send one that is in the log."""
+    service, outside = begin(world, lambda _: reply(200))
+    world.publish(told("k", calls=[{"path": "/", "headers": {"Authorization": "mine"}}]))
+    service.logs("has the header Authorization")
+    same(world.events(type=REQUESTED), [])
+    request = {"method": "POST", "path": "/earlier", "headers": {"authorization": "mine"}}
+    call = {"to": "mail", "request": request, "deadline_ms": 600_000, "timeout_ms": 10_000}
+    world.publish({"type": REQUESTED, "key": "earlier", "data": {"call": call, "answer": "Answered"}})
+    outside.until(1)
+
+
+@rule()
 def a_request_is_sent_as_it_was_asked_for(world):
     """Send method, headers and body as they were given. Encode segments, query and form."""
     _, outside = begin(world, lambda _: reply(200))

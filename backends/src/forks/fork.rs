@@ -1,13 +1,13 @@
 //! Creates a fork: a copy of the log up to a moment, with what the services had done by then.
 
-use std::{collections::BTreeMap, ops::RangeInclusive};
+use std::{collections::BTreeMap, ops::RangeInclusive, sync::Arc};
 
 use dacapo_core::{
-    Position, Term, WallTime,
+    Key, Position, Term, WallTime,
     access::{TokenBook, token_key},
     moment::{Moment, MomentError},
     origin::{FORKED_BY, Origin},
-    personal::Book,
+    personal::{self, ALL_VALUES, Book, Change},
     store::{Completion, Query, Reader as _, ServiceRecord, StoreError, Taken},
 };
 
@@ -23,7 +23,8 @@ pub struct ForkOptions {
     pub redeliver: bool,
     /// Timers have their effect.
     pub timers: bool,
-    /// Tokens stay valid, unless they were revoked since.
+    /// Tokens stay valid, unless they were revoked since. With this or `personal`, the fork may replace the original, and so
+    /// keeps its personal values.
     pub keep_tokens: bool,
     /// Declared personal fields are moved out of all events, which begins a new chain.
     pub personal: bool,
@@ -43,6 +44,8 @@ pub fn fork(source: &mut Source, target: &Target<'_>, options: &ForkOptions) -> 
         let message = format!("no field of {} is personal; name them with `dacapo personal` first", source.name);
         return Err(StoreError::NotAStore(message));
     }
+    let drops_values = !(options.keep_tokens || options.personal || Book::read(&mut source.reader)?.is_empty());
+    let has_placeholders = drops_values || Origin::read(&mut source.reader)?.is_some_and(|it| it.has_placeholders);
     let mut services = Vec::new();
     for current in standing.services {
         // A service that was registered later starts at the fork's end, so that it does not handle all of the past again.
@@ -64,7 +67,8 @@ pub fn fork(source: &mut Source, target: &Target<'_>, options: &ForkOptions) -> 
             completions.entry(completion.position).or_default().push(completion);
         }
         for event in events {
-            writer.append(event.clone())?;
+            let without_values = drops_values.then(|| personal::without(&event, |_| true)).flatten();
+            writer.append(without_values.map_or_else(|| event.clone(), Arc::new))?;
             let mut completions = completions.remove(&event.position).unwrap_or_default();
             // Keep the completions from before the cut.
             completions.retain(|it| {
@@ -95,12 +99,17 @@ pub fn fork(source: &mut Source, target: &Target<'_>, options: &ForkOptions) -> 
     for event in later(Book::query())? {
         writer.append(event)?;
     }
+    if drops_values {
+        // Instances then drop the states that they have stored of the original.
+        writer.emit(Change::Forgotten(vec![Key::of(ALL_VALUES)]).event(Some(FORKED_BY)))?;
+    }
     let token_changes = later(Query { types: TokenBook::types(), ..Query::default() })?;
     let has_changed_since = |name: &dacapo_core::TokenName| token_changes.iter().any(|it| it.key == token_key(name));
     writer.revoke(FORKED_BY, |name| !options.keep_tokens || has_changed_since(name))?;
     writer.register(services, standing.lanes, end);
     let holds_timers = !options.redeliver && !options.timers;
-    let origin = Origin { from: vec![parent], new_chain: options.personal, passed_over, holds_timers };
+    let origin =
+        Origin { from: vec![parent], new_chain: options.personal, passed_over, holds_timers, has_placeholders };
     writer.finish(origin, end, (!options.personal).then_some(scan.head))
 }
 

@@ -10,7 +10,7 @@ use dacapo_core::{
     access::token_key,
     origin::{JOINED_BY, Origin},
     personal::Book,
-    store::{Reader as _, StoreError},
+    store::StoreError,
 };
 
 use super::{
@@ -31,6 +31,15 @@ pub(super) struct PositionMap {
 /// Joins two stores. With conflicts, nothing is written. It needs 32 bytes of memory for each event of the two.
 pub fn join(sources: &mut [Source; 2], target: &Target<'_>) -> Result<Result<Made, Conflicts>, StoreError> {
     sources.iter().try_for_each(|source| source.reader.check_has_values())?;
+    for source in sources.iter_mut() {
+        if Origin::read(&mut source.reader)?.is_some_and(|it| it.has_placeholders) {
+            let why = format!(
+                "{} is a fork without personal values; make a fork that is to be joined with --keep-tokens",
+                source.name
+            );
+            return Err(StoreError::NotAStore(why));
+        }
+    }
     let mode = sources[0].reader.mode() & sources[1].reader.mode();
     let standings = [sources[0].reader.standing()?, sources[1].reader.standing()?];
     let ends = standings.each_ref().map(|it| it.end);
@@ -50,8 +59,7 @@ pub fn join(sources: &mut [Source; 2], target: &Target<'_>) -> Result<Result<Mad
     let mut origin = Origin { new_chain: true, holds_timers: true, ..Origin::default() };
     for (source, scan) in sources.iter_mut().zip(scans) {
         origin.from.push(source.verify(scan.head)?);
-        let own = source.reader.query(&Origin::query())?.events.first().and_then(|event| Origin::of(event));
-        origin.holds_timers &= own.is_some_and(|own| own.holds_timers);
+        origin.holds_timers &= Origin::read(&mut source.reader)?.is_some_and(|own| own.holds_timers);
     }
     writer.finish(origin, end, None).map(Ok)
 }

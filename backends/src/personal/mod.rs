@@ -8,7 +8,7 @@ pub(crate) use dacapo_core::personal::ALL_VALUES;
 use dacapo_core::{
     EventId, NewEvent, Position, Source, WallTime,
     personal::{self, Change, Findings, Salts},
-    store::{Cleaning, Store, StoreError, SystemEvent},
+    store::{Cleaning, Recovered, Store, StoreError, SystemEvent},
 };
 use serde::{Deserialize, Serialize};
 
@@ -28,6 +28,16 @@ pub struct Outcome {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub not_reached: Vec<String>,
 }
+
+impl Outcome {
+    /// Whether a store that a restore has put aside may still hold the values.
+    pub fn leaves_a_store(&self) -> bool {
+        self.not_reached.iter().any(|place| place.ends_with(PUT_ASIDE))
+    }
+}
+
+/// How such a store is described, after its path.
+pub(crate) const PUT_ASIDE: &str = ", which was put aside";
 
 /// What no forgetting reaches.
 pub const NEVER_REACHED: &str = "earlier backups, forks, exports, logs of programs, mails and other systems; copies that \
@@ -52,8 +62,18 @@ pub fn write(
     by: &str,
 ) -> Result<Position, StoreError> {
     let recovered = store.recover()?;
+    write_after(store, &recovered, changes, by)
+}
+
+/// The same, for a store that has just recovered.
+pub(crate) fn write_after(
+    store: &mut dyn Store,
+    recovered: &Recovered,
+    changes: impl IntoIterator<Item = (WallTime, Change)>,
+    by: &str,
+) -> Result<Position, StoreError> {
     let head = recovered.service_heads.iter().find(|(key, _)| key.as_str() == personal::KEY);
-    let mut commit = crate::offline::first_commit(store, &recovered)?;
+    let mut commit = crate::offline::first_commit(store, recovered)?;
     let mut position = commit.events.last().map_or(recovered.position, |event| event.position);
     let mut version = head.map(|(_, head)| head.version).unwrap_or_default();
     for (time, change) in changes {

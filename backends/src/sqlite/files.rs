@@ -283,7 +283,7 @@ fn open_or_create(path: &Path) -> io::Result<File> {
     let store = SUFFIXES.iter().chain(&[".forgotten"]).find_map(|ending| name.strip_suffix(ending.as_bytes()));
     let store = store.and_then(|store| fs::metadata(OsStr::from_bytes(store)).ok());
     let mode =
-        store.as_ref().map_or(READ_WRITE_FOR_ALL, |store| (store.mode() & READ_WRITE_FOR_ALL) | READ_WRITE_FOR_OWNER);
+        store.as_ref().map_or(READ_WRITE_FOR_OWNER, |store| (store.mode() & READ_WRITE_FOR_ALL) | READ_WRITE_FOR_OWNER);
     let is_new = !path.exists();
     let file = OpenOptions::new().write(true).create(true).truncate(false).mode(mode).open(path)?;
     if let Some(store) = store {

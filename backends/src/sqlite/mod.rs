@@ -372,13 +372,26 @@ impl Store for SqliteStore {
             let db = self.db.lock();
             files.are_whole(|| db.pages_seen())?;
         }
-        let recovered = self.db.lock().recover()?;
+        let mut recovered = self.db.lock().recover()?;
         if let Some(files) = &self.files {
             // The write-ahead log is merged into the file now, so any copy that overwrites the file later would be older.
             files.are_whole(|| None)?;
         }
         if let Place::File { path, options: Options { vfs: None, .. } } = &self.place {
             open::sync_directory(path)?;
+            let lost = self.db.lock().entries_lost(path)?;
+            if !lost.is_empty() {
+                tracing::warn!(
+                    "the store was set back, and lacks entries of its list of the forgotten; they are repeated"
+                );
+                crate::personal::write_after(
+                    self,
+                    &recovered,
+                    lost.into_iter().map(|it| (it.time, it.change)),
+                    "$restore",
+                )?;
+                recovered = self.db.lock().recover()?;
+            }
         }
         self.clean()?;
         Ok(recovered)

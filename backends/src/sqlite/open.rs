@@ -69,7 +69,12 @@ fn open_writer(path: &Path, options: &Options, spare: &Spare, allow_backup: bool
             path.display()
         ));
     }
+    let is_new = is_system_fs && !path.exists();
     let connection = connect(path, options, OpenFlags::SQLITE_OPEN_READ_WRITE | OpenFlags::SQLITE_OPEN_CREATE)?;
+    if is_new {
+        // The files beside it get its mode. Some file systems have none.
+        let _ = fs::set_permissions(path, std::os::unix::fs::PermissionsExt::from_mode(0o600));
+    }
     configure(&connection, options.writer_cache_kib, options)?;
     let kind = kind_of(&connection, path)?;
     if let FileKind::Store { version } = kind {

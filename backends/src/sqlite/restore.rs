@@ -16,7 +16,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use dacapo_core::{Position, Term, WallTime, hooks::Clock as _, store::StoreError};
+use dacapo_core::{Position, Term, WallTime, hooks::Clock as _, origin::Origin, store::StoreError};
 use rusqlite::{Connection, OptionalExtension as _};
 
 use super::{
@@ -399,7 +399,7 @@ impl StagedCopy {
     fn open(&self, file: &Path, backup: &Path, how: &RestoreOptions) -> Result<SqliteStore, StoreError> {
         let open_and_check = || {
             let options = Options { check_kib_max: 0, alone: true, ..Options::default() };
-            let store = SqliteStore::open_file(&self.path, options, true)?;
+            let mut store = SqliteStore::open_file(&self.path, options, true)?;
             if !damage::is_complete(&store.db.lock().connection)? {
                 return Err(StoreError::Damaged("its follower had not finished writing it".to_owned()));
             }
@@ -407,6 +407,13 @@ impl StagedCopy {
             store.check()?;
             if let Some(altered) = store.db.lock().verify_chain(None)?.altered {
                 return Err(StoreError::Damaged(format!("position {}: {}", altered.position, altered.why)));
+            }
+            if !how.without_values && Origin::read(&mut store)?.is_some_and(|it| it.has_placeholders) {
+                return Err(refusal(format!(
+                    "{} is of a fork with placeholders for its personal values; fork with --keep-tokens, or do without the \
+                     values with --without-personal",
+                    file.display()
+                )));
             }
             Ok(store)
         };

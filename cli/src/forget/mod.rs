@@ -38,9 +38,8 @@ pub(crate) struct PersonalArguments {
 
 /// `forget`
 #[derive(Debug, Args)]
-#[command(
-    after_help = "It cannot be undone. It reaches no exports, mails or other systems; see docs/guides/personal-data.md."
-)]
+#[command(after_help = "It cannot be undone. It ends with 3 if a copy is known to stay, or a name is unknown.\n\
+                  It reaches no exports, mails or other systems; see docs/guides/personal-data.md.")]
 pub(crate) struct ForgetArguments {
     /// The persons, such as user-7
     #[arg(value_name = "PERSON", required = true, value_parser = |name: &str| Key::new(name))]
@@ -98,6 +97,9 @@ pub(crate) fn forget(terminal: &Terminal, arguments: &ForgetArguments) -> anyhow
     }
     let found = if arguments.no_search { None } else { Some(target.search(persons)?) };
     if let Some(found) = &found {
+        if let Some(why) = found.ambiguity() {
+            return Err(Usage::error(why));
+        }
         print_findings(terminal, found);
     }
     // A rule may hold only for keys with a prefix. Without a search, the other keys are named below as not reached.
@@ -116,7 +118,7 @@ pub(crate) fn forget(terminal: &Terminal, arguments: &ForgetArguments) -> anyhow
     );
     let who = if let [person] = &persons[..] { person.to_string() } else { format!("{} persons", persons.len()) };
     let caveat = match &found {
-        Some(found) if !found.places.is_empty() => ", except in the places above",
+        Some(found) if found.places.iter().any(|place| !place.is_doubtful) => ", except in the places above",
         Some(found) if found.values == 0 && found.copies.is_empty() => ", but this log had no value to delete",
         _ => "",
     };
@@ -132,7 +134,8 @@ pub(crate) fn forget(terminal: &Terminal, arguments: &ForgetArguments) -> anyhow
         let (event_type, prefix) = (&rule.event_type, rule.prefix());
         terminal.line(format_args!("{} {event_type} on keys that do not begin with {prefix}", strong("not reached")));
     }
-    Ok(Exit::Passed)
+    let is_incomplete = outcome.leaves_a_store() || found.as_ref().is_some_and(Findings::leaves_values);
+    Ok(if is_incomplete { Exit::Inconclusive } else { Exit::Passed })
 }
 
 fn describe(rule: &Rule) -> String {
@@ -153,19 +156,29 @@ fn command_for(rule: &Rule) -> String {
 
 fn print_findings(terminal: &Terminal, found: &Findings) {
     terminal.object("found", found);
-    let places = found.places.len() as u64 + found.more_places;
+    let places =
+        found.places.iter().filter(|it| !it.is_doubtful).map(|it| 1 + it.more).sum::<u64>() + found.more_places;
     let (values, all) = (count(found.values, "value", "values"), count(places, "place", "places"));
     let copies = match found.copies.len() as u64 {
         0 => String::new(),
         copies => format!(" and {}", count(copies, "further copy", "further copies")),
     };
     terminal.line(format_args!("{} {values}{copies} to delete, and {all} in clear", strong("found      ")));
-    for Place { position, event_type, within, person, field, .. } in found.places.iter().take(PLACES_SHOWN) {
-        terminal
-            .line(format_args!("{} {field} of {person}: {event_type} at {position}, in {within}", bad("in clear   ")));
+    if !found.keys.is_empty() {
+        let keys: Vec<&str> = found.keys.iter().take(PLACES_SHOWN).map(Key::as_str).collect();
+        let more = if found.keys.len() > PLACES_SHOWN { ", and more" } else { "" };
+        terminal.line(format_args!("{} {}{more}", strong("on the keys"), keys.join(", ")));
+    }
+    for Place { position, more, is_doubtful, event_type, within, person, field, .. } in
+        found.places.iter().take(PLACES_SHOWN)
+    {
+        let label = if *is_doubtful { strong("perhaps    ") } else { bad("in clear   ") };
+        let more = if *more > 0 { format!(" and {more} more") } else { String::new() };
+        terminal.line(format_args!("{label} {field} of {person}: {event_type} at {position}{more}, in {within}"));
     }
     if found.places.len() > PLACES_SHOWN {
-        terminal.line(format_args!("            and {} more", places - PLACES_SHOWN as u64));
+        terminal
+            .line(format_args!("            and {} more lines, which --json has", found.places.len() - PLACES_SHOWN));
     }
     for rule in &found.needed_on_all_keys {
         terminal.line(format_args!("{} declare it for all keys: `{}`", strong("to erase   "), command_for(rule)));

@@ -17,6 +17,7 @@ const LUA_SERVICE: &[(&str, &str)] = &[
     ("services/NAME.lua", include_str!("service/service.lua")),
     ("workload.lua", include_str!("service/workload.lua")),
     ("invariants.lua", include_str!("service/invariants.lua")),
+    (".gitignore", "*.db*\n*.token\n*.headers\n"),
     ("README.md", include_str!("service/README.md")),
 ];
 
@@ -27,7 +28,7 @@ const PYTHON_SERVICE: &[(&str, &str)] = &[
     ("api.py", include_str!("python/api.py")),
     ("e2e.py", include_str!("python/e2e.py")),
     ("test_service.py", include_str!("python/test_service.py")),
-    (".gitignore", "__pycache__/\n.venv/\n*.db*\n"),
+    (".gitignore", "__pycache__/\n.venv/\n*.db*\n*.token\n*.headers\n"),
     ("workload.lua", concat!(include_str!("python/flags.lua"), include_str!("on_bus/workload.lua"))),
     ("invariants.lua", INVARIANTS_ON_BUS),
     ("README.md", concat!(include_str!("python/README.md"), include_str!("on_bus/README.md"))),
@@ -41,7 +42,7 @@ const TYPESCRIPT_SERVICE: &[(&str, &str)] = &[
     ("package.json", include_str!("typescript/package.json")),
     // The npm of Debian 12 would copy the client before it is built.
     (".npmrc", "install-links=false\n"),
-    (".gitignore", "node_modules/\ndist/\n*.db*\n"),
+    (".gitignore", "node_modules/\ndist/\n*.db*\n*.token\n*.headers\n"),
     ("tsconfig.json", include_str!("typescript/tsconfig.json")),
     ("workload.lua", concat!(include_str!("typescript/flags.lua"), include_str!("on_bus/workload.lua"))),
     ("invariants.lua", INVARIANTS_ON_BUS),
@@ -54,7 +55,7 @@ const RUST_SERVICE: &[(&str, &str)] = &[
     ("src/shop.rs", include_str!("rust/shop.rs")),
     ("src/main.rs", include_str!("rust/main.rs")),
     ("src/tests.rs", include_str!("rust/tests.rs")),
-    (".gitignore", "/target\n"),
+    (".gitignore", "/target\n*.db*\n*.token\n*.headers\n"),
     ("README.md", include_str!("rust/README.md")),
 ];
 

@@ -108,6 +108,13 @@ pub(crate) fn run(terminal: &Terminal, arguments: &ViewArguments) -> anyhow::Res
     if arguments.auth && shown.store.is_none() {
         return Err(Usage::error("--auth needs the tokens of a store; name its file or address"));
     }
+    if !(arguments.listen.ip().is_loopback() || arguments.auth || arguments.behind_proxy) {
+        return Err(Usage::error(format!(
+            "anybody who reaches {} could read all events, also their personal values; add --auth to demand a token, or \
+             --behind-proxy if a proxy in front of the viewer does that",
+            arguments.listen
+        )));
+    }
     let token_store = shown.store.clone().filter(|_| arguments.auth);
     let access = Access { listen: arguments.listen, hosts: arguments.host.clone(), token_store };
     let campaigns = read_campaigns(terminal, &arguments.variants)?;
@@ -157,17 +164,9 @@ fn serve(
     })
 }
 
-/// Requires the tokens of a store, if one is given. Warns if everybody or nobody has access.
+/// Requires the tokens of a store, if one is given. Warns if nobody has access.
 fn protect(terminal: &Terminal, routes: Router, address: SocketAddr, tokens: Option<&Path>) -> anyhow::Result<Router> {
-    let Some(store) = tokens else {
-        if !address.ip().is_loopback() {
-            terminal.aside(format_args!(
-                "warning: anybody who reaches {address} can read all events, also their personal values; add --auth to \
-                 demand a token"
-            ));
-        }
-        return Ok(routes);
-    };
+    let Some(store) = tokens else { return Ok(routes) };
     let guard = sign_in::Guard::open(store, address.port()).map_err(store::cli_error)?;
     if !guard.admits_anybody().map_err(store::cli_error)? {
         terminal

@@ -85,11 +85,11 @@ fn only_a_token_that_may_read_everything_signs_in_and_only_until_it_is_revoked()
 }
 
 #[test]
-fn a_viewer_warns_if_it_admits_everybody_or_nobody() {
+fn a_viewer_admits_everybody_only_behind_a_proxy_and_warns_if_it_admits_nobody() {
     let here = Scratch::new("viewer-open");
     drop(bus(&here));
     for (flags, warning, status) in [
-        (&["--listen", "0.0.0.0:0"][..], Some("--auth"), 200),
+        (&["--listen", "0.0.0.0:0", "--behind-proxy"][..], None, 200),
         (&["--listen", "127.0.0.1:0"], None, 200),
         (&["--listen", "127.0.0.1:0", "--auth"], Some("nobody can sign in"), 401),
     ] {
@@ -98,6 +98,8 @@ fn a_viewer_warns_if_it_admits_everybody_or_nobody() {
         assert!(warning.map_or(!said.contains("warning"), |warning| said.contains(warning)), "{said}");
         assert_eq!(http::request(&host, "GET /", &[], "").status, status);
     }
+    let refused = run(&here, &["view", "bus.db", "--listen", "0.0.0.0:0"]);
+    assert!(code(&refused) == 2 && stderr(&refused).contains("--behind-proxy"), "{refused:?}");
     fs::create_dir_all(here.join("other/.dacapo/runs")).expect("can be made");
     let refused = run(&here.join("other"), &["view", "--auth"]);
     assert!(code(&refused) == 2 && stderr(&refused).contains("needs the tokens of a store"), "{refused:?}");

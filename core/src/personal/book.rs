@@ -258,6 +258,11 @@ impl Book {
         kinds.any(|kind| key.as_str().strip_prefix(kind).is_some_and(|rest| rest.starts_with('-')))
     }
 
+    /// Whether the persons of some rule have this prefix, such as `user-`.
+    pub(super) fn is_kind(&self, prefix: &str) -> bool {
+        self.rules().flat_map(Rule::person_kinds).any(|kind| prefix.strip_suffix('-') == Some(kind))
+    }
+
     /// The events that are sent to instances, in the order of the log: the declarations and the latest forgetting.
     pub(crate) fn notice(&self) -> Vec<Arc<Event>> {
         let mut events: Vec<_> =

@@ -37,7 +37,7 @@ pub(super) fn in_event(event: &Event) -> impl Iterator<Item = (&'static [&'stati
         "$Parked" => &[&["reason"]],
         "$Retried" | "$Skipped" => &[&["parked_because"]],
         name if name.starts_with(CALL_REQUESTED) => &[&["call.request"], &["call.about"]],
-        _ if is_call_response(event) => &[&["body"], &["about"]],
+        _ if is_call_response(event) => &[&["body"], &["about"], &["headers"]],
         _ => &[],
     };
     copies.iter().map(|fields| {

@@ -19,6 +19,7 @@ mod change;
 mod copies;
 mod fields;
 mod leave_out;
+mod links;
 mod parts;
 mod search;
 mod words;

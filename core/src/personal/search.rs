@@ -2,16 +2,18 @@
 //! and the places where they occur in clear text, which a forgetting does not reach.
 //!
 //! A *copy* is a cached request, a call or an error text, and is forgotten by its *handle*, a key of its own. A *namesake*
-//! is another person who has the same value.
+//! is another person who has the same value. Requests are also found by their [keys](super::links).
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
 use super::{
     Book, Change, KEY, Rule,
     book::UncoveredField,
-    copies, fields, parts,
+    copies, fields,
+    links::Links,
+    parts,
     words::{Decodings, Words},
 };
 use crate::{
@@ -27,6 +29,9 @@ const DISTINCTIVE_BYTES: usize = 6;
 
 /// At most this many doubtful copies are decided at the end of a search. Further ones are not deleted, only reported.
 const DOUBTFUL_MAX: usize = 100_000;
+
+/// A search names at most this many keys.
+const KEYS_NAMED_MAX: usize = 1_000;
 
 /// A search in two passes: the first collects the values, the second looks for them. Pass the result of each
 /// [`query`](Self::query) to [`take`](Self::take), until there is no query left.
@@ -45,6 +50,11 @@ pub struct Search {
     correlations: BTreeSet<CorrelationId>,
     /// Copies that have a value and may be a namesake's: the handle, the value, and the place.
     doubtful: Vec<(Key, String, Place)>,
+    links: Links,
+    /// For each given name, the full names that it stands for, such as `customer-7` for `7`.
+    full_names: BTreeMap<Key, BTreeSet<Key>>,
+    /// The places that only a search of texts has found, each with its values.
+    text_matches: Vec<(Place, BTreeSet<String>)>,
     findings: Findings,
 }
 
@@ -54,9 +64,15 @@ pub struct Search {
 pub struct Findings {
     /// How many values of declared fields forgetting deletes.
     pub values: u64,
+    /// The first keys that have those values.
+    #[serde(default)]
+    pub keys: BTreeSet<Key>,
+    /// The persons who share a given name, such as `customer-7` and `driver-7` for `7`. Such a name is refused.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub namesakes: BTreeSet<Key>,
     /// The persons of whom no event has a declared field.
     pub unknown: BTreeSet<Key>,
-    /// The first places where a value stays.
+    /// The first places where a value stays, or may stay.
     pub places: Vec<Place>,
     /// How many more there are.
     pub more_places: u64,
@@ -74,8 +90,14 @@ pub struct Findings {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Place {
-    /// The event.
+    /// The first such event.
     pub position: Position,
+    /// How many more events of this type have the field's value there.
+    #[serde(default)]
+    pub more: u64,
+    /// It may be another's value, such as the name of a town.
+    #[serde(default)]
+    pub is_doubtful: bool,
     /// Its type.
     #[serde(rename = "type")]
     pub event_type: EventType,
@@ -94,8 +116,22 @@ impl Search {
         let types: BTreeSet<EventType> = book.types();
         let next_query = (!types.is_empty()).then(|| Query { types: types.into_iter().collect(), ..Query::default() });
         let findings = Findings { unknown: persons.clone(), ..Findings::default() };
-        let (values, uncovered, shared, correlations, doubtful) = Default::default();
-        Self { book, persons, next_query, values, uncovered, shared, correlations, doubtful, findings }
+        let (values, uncovered, shared, correlations, doubtful, full_names, text_matches) = Default::default();
+        let links = Links::new(&persons);
+        Self {
+            book,
+            persons,
+            next_query,
+            values,
+            uncovered,
+            shared,
+            correlations,
+            doubtful,
+            links,
+            full_names,
+            text_matches,
+            findings,
+        }
     }
 
     /// What to ask the store next.
@@ -128,11 +164,21 @@ impl Search {
         let is_distinctive = |value: &String| value.len() >= DISTINCTIVE_BYTES && !self.shared.contains(value);
         let theirs = self.doubtful.iter().filter(|(_, value, _)| is_distinctive(value));
         self.findings.copies.extend(theirs.map(|(handle, ..)| handle.clone()));
+        let unlinked = self.links.finish(&mut self.findings.copies);
+        for (place, values) in self.text_matches {
+            self.findings.report(Place { is_doubtful: !values.iter().any(is_distinctive), ..place });
+        }
         for (handle, _, place) in self.doubtful {
             if !self.findings.copies.contains(&handle) {
-                self.findings.report(place);
+                self.findings.report(Place { is_doubtful: true, ..place });
             }
         }
+        for read in unlinked {
+            let within = format!("a request that has only read {}, where others have values too", read.key);
+            self.findings
+                .report(Place { is_doubtful: true, ..Place::of(&read.record, &within, &read.person, "anything") });
+        }
+        self.findings.namesakes = self.full_names.into_values().filter(|names| names.len() > 1).flatten().collect();
         self.findings
     }
 
@@ -167,6 +213,20 @@ impl Search {
             let Some(range) = fields::find(text, field) else { continue };
             self.findings.unknown.retain(|unknown| !about.contains(unknown));
             self.correlations.insert(event.correlation.clone());
+            self.links.add_key(&event.key, person);
+            if self.findings.keys.len() < KEYS_NAMED_MAX {
+                self.findings.keys.insert(event.key.clone());
+            }
+            for given in about.iter().filter(|name| self.persons.contains(*name)) {
+                // The shortest kind comes last: `user-7` after `order.user-7`.
+                let is_full = |name: &&Key| {
+                    name.as_str().strip_suffix(given.as_str()).is_some_and(|kind| self.book.is_kind(kind))
+                };
+                self.full_names
+                    .entry(given.clone())
+                    .or_default()
+                    .insert(about.iter().rfind(is_full).unwrap_or(given).clone());
+            }
             let stays = |part: &parts::Part| part.field == field && part.value().is_some() && !is_theirs(&part.about);
             if is_in_clear(event, field) {
                 self.findings.report(Place::of(event, "the data, which is older than the declaration", person, field));
@@ -197,6 +257,13 @@ impl Search {
             _ => "the data, in a field that is not declared",
         };
         self.scan_request(event, within);
+        let owners: Vec<bool> = self
+            .book
+            .fields_of(event)
+            .iter()
+            .map(|(_, about)| about.iter().any(|it| self.persons.contains(it)))
+            .collect();
+        self.links.follow(event, owners.contains(&true), owners.contains(&false));
         if self.values.is_empty() && self.uncovered.is_empty() {
             return;
         }
@@ -212,8 +279,21 @@ impl Search {
         for (within, text) in names.into_iter().chain(event.attributes.iter().map(|(_, text)| ("an attribute", text))) {
             let readings = Decodings::of(text);
             let sought = self.values.iter().chain(&self.uncovered);
-            for (_, person, field) in sought.filter(|(value, ..)| readings.contain(value)) {
-                self.findings.report(Place::of(event, within, person, field));
+            let mut places: Vec<(Place, BTreeSet<String>)> = Vec::new();
+            for (value, person, field) in sought.filter(|(value, ..)| readings.contain(value)) {
+                // A field may have several values, and still counts once in an event.
+                match places.iter_mut().find(|(place, _)| (&place.person, &place.field) == (person, field)) {
+                    Some((_, values)) => drop(values.insert(value.joined.clone())),
+                    None => places.push((Place::of(event, within, person, field), [value.joined.clone()].into())),
+                }
+            }
+            for (place, values) in places {
+                if let Some((known, all)) = self.text_matches.iter_mut().find(|(known, _)| known.is_like(&place)) {
+                    known.more += 1;
+                    all.extend(values);
+                } else {
+                    self.text_matches.push((place, values));
+                }
             }
         }
     }
@@ -283,6 +363,18 @@ impl Search {
 }
 
 impl Findings {
+    /// Why the persons cannot be forgotten under these names, if that is so.
+    pub fn ambiguity(&self) -> Option<String> {
+        let names: Vec<&str> = self.namesakes.iter().map(Key::as_str).collect();
+        (!names.is_empty()).then(|| format!("a name fits several persons: {}; give the full name", names.join(", ")))
+    }
+
+    /// Whether a value is known to stay, or a name is unknown, and so perhaps misspelt.
+    pub fn leaves_values(&self) -> bool {
+        let is_unknown = self.unknown.iter().any(|name| !copies::is_handle(name));
+        is_unknown || self.places.iter().any(|place| !place.is_doubtful) || self.more_places + self.unsearched > 0
+    }
+
     /// The changes that forget the copies. Commit them before the persons are forgotten, since a search needs their values.
     pub fn forgetting_copies(&self) -> Vec<Change> {
         let handles: Vec<Key> = self.copies.iter().cloned().collect();
@@ -298,12 +390,12 @@ impl Findings {
     }
 
     fn report(&mut self, place: Place) {
-        if self.places.len() >= PLACES_NAMED_MAX {
-            self.more_places += 1;
-            return;
-        }
-        let mut of_same_event = self.places.iter().rev().take_while(|known| known.position == place.position);
-        if !of_same_event.any(|known| *known == place) {
+        if let Some(known) = self.places.iter_mut().find(|known| known.is_like(&place)) {
+            known.more += place.more + u64::from(known.position != place.position);
+            known.is_doubtful &= place.is_doubtful;
+        } else if self.places.len() >= PLACES_NAMED_MAX {
+            self.more_places += 1 + place.more;
+        } else {
             self.places.push(place);
         }
     }
@@ -312,7 +404,14 @@ impl Findings {
 impl Place {
     fn of(event: &Event, within: &str, person: &Key, field: &str) -> Self {
         let (position, event_type) = (event.position, event.event_type.clone());
-        Self { position, event_type, within: within.to_owned(), person: person.clone(), field: field.to_owned() }
+        let (within, person, field) = (within.to_owned(), person.clone(), field.to_owned());
+        Self { position, more: 0, is_doubtful: false, event_type, within, person, field }
+    }
+
+    /// Whether both are told in one line.
+    fn is_like(&self, other: &Self) -> bool {
+        (&self.event_type, &self.within, &self.person, &self.field)
+            == (&other.event_type, &other.within, &other.person, &other.field)
     }
 }
 

@@ -1,4 +1,7 @@
-//! Finds a value in a text, whatever its letter case, its punctuation and its escapes.
+//! Finds a value in a text, whatever its letter case, its accents, its punctuation and its escapes.
+
+use caseless::Caseless as _;
+use unicode_normalization::{UnicodeNormalization as _, char::is_combining_mark};
 
 /// Scripts from here on (Thai, Chinese, …) may put no space between words.
 const UNSPACED_FROM: char = '\u{e00}';
@@ -9,7 +12,7 @@ const DISTINCT_BYTES: usize = 8;
 /// How deeply escapes may be nested, as with a form in a message, in JSON, in JSON.
 const LAYERS_MAX: usize = 5;
 
-/// A text without capitals and punctuation, so that `Ada Lovelace` is found in `user-ada-lovelace`.
+/// A text without capitals, accents and punctuation, so that `Ada Lovelace` is found in `user-ada-lovelace`.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Words {
     pub(super) joined: String,
@@ -19,7 +22,11 @@ pub(super) struct Words {
 
 impl Words {
     pub(super) fn of(text: &str) -> Self {
-        let text = text.to_lowercase();
+        let text = if text.is_ascii() {
+            text.to_ascii_lowercase()
+        } else {
+            text.nfkd().default_case_fold().nfkd().filter(|letter| !is_combining_mark(*letter)).collect()
+        };
         let (mut joined, mut bounds) = (String::new(), vec![0]);
         for word in text.split(|letter: char| !letter.is_alphanumeric()).filter(|word| !word.is_empty()) {
             joined.push_str(word);

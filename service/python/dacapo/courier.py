@@ -350,7 +350,8 @@ class Courier(Instance[None]):
             return None
         key = call["request"].get("idempotency_key") or event.attributes.get(ids.FACT) or ids.digest(event.id, seeds=(1, 2))
         headers = calls.with_trace(call["request"].get("headers", {}), event.attributes)
-        return await self._outside.attempt(call["request"] | {"idempotency_key": key, "headers": headers}, float(call["timeout_ms"]) / 1000)
+        request = call["request"] | {"idempotency_key": key, "headers": headers}
+        return await self._outside.attempt(event, request, float(call["timeout_ms"]) / 1000)
 
     async def _is_written_down(self, event: Event) -> bool:
         """The bus responds to a read when the note is durable. Before that, it takes the delivery back if it was not ours any more."""

@@ -22,7 +22,7 @@ from urllib.parse import quote, urlsplit
 from .calls import BODY_BYTES_MAX, Outcome, flaw_of_headers
 from .connections import Condition, Connections
 from .errors import log
-from .events import Frame
+from .events import Event, Frame
 from .header_names import KEY_HEADER, HeaderNames
 from .key_lifetime import KEY_LIFETIME, flaw_of_lifetime
 from .pace import flaw_of_pace
@@ -31,6 +31,7 @@ _TOO_LARGE = Outcome(error=f"the body has more bytes than the limit, which is {B
 _default_tls = functools.cache(ssl.create_default_context)
 
 Headers = Mapping[str, str] | Callable[[], Mapping[str, str] | Awaitable[Mapping[str, str]]]
+HeadersOfCall = Callable[[Event], Mapping[str, str] | Awaitable[Mapping[str, str]]]
 
 
 @dataclass(frozen=True, slots=True)
@@ -57,6 +58,7 @@ class Outside:
         key_lifetime: float | None = None,
         keep_connections: bool = False,
         header_names: HeaderNames | None = None,
+        headers_for: HeadersOfCall | None = None,
     ) -> None:
         self.header_names = header_names or HeaderNames()
         url = urlsplit(address.strip())
@@ -68,7 +70,9 @@ class Outside:
             raise ValueError(f"the outside {name}: {why}")
         self.rate, self.at_once, self.key_lifetime = rate, at_once, key_lifetime
         self.name, self._url, self._tls, self._holds_unauthorized = name, url, tls, hold_unauthorized
-        self._headers = headers if callable(headers) else _in_lower_case(headers)
+        self._headers = {} if callable(headers) else _in_lower_case(headers)
+        self._header_functions: list[HeadersOfCall] = [lambda _: headers()] if callable(headers) else []
+        self._header_functions += [headers_for] if headers_for else []
         self._connections = Connections(self._connection, are_kept=keep_connections)
 
     def attributes(self) -> dict[str, str]:
@@ -84,10 +88,10 @@ class Outside:
             return reply.outcome.status == 401
         return self._holds_unauthorized and (reply.outcome.status in (401, 403) or reply.sent == "lacks headers")
 
-    async def attempt(self, request: Frame, timeout: float) -> Reply:
+    async def attempt(self, call: Event, request: Frame, timeout: float) -> Reply:
         ends_at = asyncio.get_running_loop().time() + timeout
         try:
-            own_headers = await self._current_headers(ends_at)
+            own_headers = await self._current_headers(call, ends_at)
         except Exception as error:
             # It may name a secret, so it stays out of the log of the bus.
             log.error("the function for the headers of %s failed: %r", self.name, error)
@@ -103,16 +107,17 @@ class Outside:
             return Reply(Outcome(error=str(error)), "no")
         return await exchange.reply(ends_at, self.header_names)
 
-    async def _current_headers(self, ends_at: float) -> dict[str, str]:
-        if not callable(self._headers):
-            return self._headers
-        async with asyncio.timeout_at(ends_at):
-            # A plain function may block while it fetches a token.
-            given = await asyncio.to_thread(self._headers)
-            headers = await given if inspect.isawaitable(given) else given
-        if why := flaw_of_headers(headers):
-            raise ValueError(why)
-        return _in_lower_case(headers)
+    async def _current_headers(self, call: Event, ends_at: float) -> dict[str, str]:
+        current = self._headers
+        for function in self._header_functions:
+            async with asyncio.timeout_at(ends_at):
+                # A plain function may block while it fetches a token.
+                given = await asyncio.to_thread(function, call)
+                headers = await given if inspect.isawaitable(given) else given
+            if why := flaw_of_headers(headers):
+                raise ValueError(why)
+            current = current | _in_lower_case(headers)
+        return current
 
     def _connection(self) -> HTTPConnection:
         if self._url.scheme == "http":

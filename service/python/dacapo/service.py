@@ -22,7 +22,7 @@ from .guards import note_read_of_state
 from .header_names import HeaderNames
 from .health import Health
 from .instance import Options
-from .outside import Headers, Outside
+from .outside import Headers, HeadersOfCall, Outside
 from .read_models import ReadModel
 from .recorded import Request, record_of
 from .runner import Runner
@@ -115,6 +115,7 @@ class Service(Bus, Generic[S]):
         address: str,
         *,
         headers: Headers | None = None,
+        headers_for: HeadersOfCall | None = None,
         hold_unauthorized: bool | None = None,
         key_lifetime: float | None = None,
         key_header: str | None = None,
@@ -127,6 +128,7 @@ class Service(Bus, Generic[S]):
         """Names another system that steps may `call`. Its address and these headers enter no log.
 
         `headers` may be a function, plain or async. It runs before each attempt, so let it cache what is costly.
+        `headers_for` is such a function that gets the event of the call, and so its key, as for the token of one customer.
 
         A call that gets 401 is retried until the credentials work, whatever its deadline. With `hold_unauthorized=True`, so is one that
         gets 403. With `False`, both statuses are final.
@@ -146,8 +148,9 @@ class Service(Bus, Generic[S]):
         if not name or len(f"{self.__definition.name}.{name}".encode()) > NAME_BYTES_MAX:
             raise ValueError(f"{name!r} cannot name an outside; with the service's name and a dot, use up to {NAME_BYTES_MAX} bytes")
         header_names = HeaderNames(key_header, response_headers)
-        outside = Outside(name, address, headers or {}, tls, rate, at_once, hold_unauthorized, key_lifetime, keep_connections, header_names)
-        self.__definition.outsides[name] = outside
+        self.__definition.outsides[name] = Outside(
+            name, address, headers or {}, tls, rate, at_once, hold_unauthorized, key_lifetime, keep_connections, header_names, headers_for
+        )
 
     def personal(self, type: str, fields: Iterable[str], *, about: str | None = None) -> None:
         """Declares fields of a type as personal, so that they can be forgotten. The service does no work before the bus knows.

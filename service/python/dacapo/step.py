@@ -146,6 +146,9 @@ class Step(Generic[S]):
             **({"retry_on": statuses} if (statuses := list(retry_on)) else {}),
             "about": about,
         }
+        # A courier does not check this, so that calls which are in the log are still sent.
+        if "authorization" in call["request"].get("headers", {}):
+            raise ValueError(f"the call to {outside} has the header Authorization, which would enter the log; give `outside` `headers_for`")
         calls.check(requested := plain({"call": call, "answer": answer}))
         self.emit(f"{CALL_REQUESTED}{self._service}.{outside}", key, requested)
         attributes = self._outsides[outside].attributes() if isinstance(self._outsides, Mapping) else None

@@ -228,6 +228,13 @@ impl Call {
         if answer.is_reserved() {
             return Err(format!("the type {answer} is reserved for the bus; choose another one for the answer"));
         }
+        // A courier does not check this, so that calls which are in the log are still sent.
+        if self.request.headers.keys().any(|name| name.eq_ignore_ascii_case("authorization")) {
+            return Err(format!(
+                "the call to {to} has the header Authorization, which would enter the log; give it with the address, by \
+                 `--outside-headers` or `Address::headers_for`"
+            ));
+        }
         self.check().map_err(|why| format!("the call to {to} cannot be made: {why}"))?;
         Ok((request_type(service, outside), Data::of(&RequestedCall { call: self, answer })))
     }

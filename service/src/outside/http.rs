@@ -11,7 +11,7 @@ use std::{
     time::{Duration, SystemTime},
 };
 
-use dacapo_core::{Now, call::CallRequest};
+use dacapo_core::{Event, Now, call::CallRequest};
 use futures_util::{FutureExt as _, future::BoxFuture};
 use hyper::{
     HeaderMap, Uri,
@@ -30,7 +30,7 @@ use crate::{
     reach::ConnectOptions,
 };
 
-type HeaderFunction = Box<dyn Fn() -> BoxFuture<'static, Result<Headers, String>> + Send + Sync>;
+type HeaderFunction = Box<dyn Fn(&Event) -> BoxFuture<'static, Result<Headers, String>> + Send + Sync>;
 
 /// The wrapper keeps [`Address`] unwind safe.
 type HeaderSource = Arc<AssertUnwindSafe<HeaderFunction>>;
@@ -68,13 +68,23 @@ impl Address {
 
     /// Headers that change, such as an access token. The function runs before each attempt, within its timeout, so let it
     /// cache what is costly. If it fails, nothing is sent, and the call is retried.
-    pub fn headers_from<F, E>(mut self, function: impl Fn() -> F + Send + Sync + 'static) -> Self
+    pub fn headers_from<F, E>(self, function: impl Fn() -> F + Send + Sync + 'static) -> Self
+    where
+        F: Future<Output = Result<Vec<(String, String)>, E>> + Send + 'static,
+        E: fmt::Display + 'static,
+    {
+        self.headers_for(move |_| function())
+    }
+
+    /// The same for headers that depend on the call, such as the token of one customer. The function gets the call's event,
+    /// and so its key.
+    pub fn headers_for<F, E>(mut self, function: impl Fn(&Event) -> F + Send + Sync + 'static) -> Self
     where
         F: Future<Output = Result<Vec<(String, String)>, E>> + Send + 'static,
         E: fmt::Display + 'static,
     {
         let function: HeaderFunction =
-            Box::new(move || function().map(|headers| headers.map_err(|error| error.to_string())).boxed());
+            Box::new(move |call| function(call).map(|headers| headers.map_err(|error| error.to_string())).boxed());
         self.sources.push(Arc::new(AssertUnwindSafe(function)));
         self
     }
@@ -166,20 +176,20 @@ impl Shared {
     }
 
     /// Returns the address's fixed headers, together with the current ones from its header sources.
-    async fn current_headers(&self) -> Result<HeaderMap, String> {
+    async fn current_headers(&self, call: &Event) -> Result<HeaderMap, String> {
         let mut headers = self.headers.clone();
         for source in &self.sources {
-            let given = (source.0)().await?;
+            let given = (source.0)(call).await?;
             headers.extend(header_map(&given)?);
         }
         Ok(headers)
     }
 
     /// Makes one attempt. Reports the status as soon as it arrives, and returns how the attempt has ended.
-    async fn run_attempt(&self, now: Now, Attempt { id, request, timeout, header_names, .. }: Attempt) -> Heard {
+    async fn run_attempt(&self, now: Now, Attempt { id, event, request, timeout, header_names, .. }: Attempt) -> Heard {
         // Times out a little before the courier does, so that a hanging header function or response head is reported as such.
         let timeout = timeout.saturating_sub(timeout / 50);
-        let headers = tokio::time::timeout(timeout, self.current_headers()).await;
+        let headers = tokio::time::timeout(timeout, self.current_headers(&event)).await;
         let headers = headers.unwrap_or_else(|_| Err("it took longer than the call's timeout".to_owned()));
         // The outer error is that of the header function. The inner one means that the request is invalid.
         let ask = match headers.map(|headers| self.to_http(request, headers, header_names.key_header())) {

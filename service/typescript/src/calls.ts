@@ -116,6 +116,10 @@ export function requested(to: string, given: Call): Requested {
   };
   const times = { deadline_ms: Math.round(deadlineMs), timeout_ms: Math.round(timeoutMs), expiry_ms: expiryMs && Math.round(expiryMs) };
   const call = { to, request, ...times, retry_on: retryOn?.length ? retryOn : undefined, about };
+  // A courier does not check this, so that calls which are in the log are still sent.
+  if (request.headers && "authorization" in request.headers) {
+    throw new TypeError(`the call to ${to} has the header Authorization, which would enter the log; give \`outside\` \`headersFrom\``);
+  }
   check({ call, answer });
   return { call, answer };
 }

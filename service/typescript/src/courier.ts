@@ -379,7 +379,7 @@ export class Courier extends Instance<null> {
     check(data);
     const key = data.call.request.idempotency_key || attributes?.[FACT] || digest([id], [1n, 2n]);
     const headers = withTrace(data.call.request.headers, attributes);
-    const send = () => this.outside.attempt({ ...data.call.request, headers, idempotency_key: key }, data.call.timeout_ms, this.settings.warn);
+    const send = () => this.outside.attempt(event, { ...data.call.request, headers, idempotency_key: key }, data.call.timeout_ms, this.settings.warn);
     const attempt = this.outside.keyLifetimeMs === 0 ? this.isWrittenDown(event).then((is) => (is ? send() : NOT_WRITTEN_DOWN)) : send();
     if (this.attempts.set(mark, attempt).size > ATTEMPTS_KEPT_MAX) {
       const oldest = this.attempts.keys().next().value as string;

@@ -6,6 +6,7 @@ import { gunzipSync, inflateSync } from "node:zlib";
 
 import { BODY_BYTES_MAX, type Outcome, type Request, flawOfHeaders, inLowerCase } from "./calls.js";
 import { Connections } from "./connections.js";
+import type { Event } from "./events.js";
 import { HeaderNames, KEY_HEADER } from "./header-names.js";
 import { KEY_LIFETIME, flawOfLifetime } from "./key-lifetime.js";
 import { type PaceOptions, flawOfPace } from "./pace.js";
@@ -16,8 +17,8 @@ type Headers = Readonly<Record<string, string>>;
 export interface OutsideOptions extends PaceOptions {
   /** For every request, such as `Authorization`. A call cannot replace them. */
   headers?: Headers;
-  /** Headers that change, such as an access token. It runs before each attempt, so let it cache what is costly. */
-  headersFrom?: () => Headers | Promise<Headers>;
+  /** Headers that change, such as an access token. It runs before each attempt, so let it cache what is costly. It gets the event of the call. */
+  headersFrom?: (call: Event) => Headers | Promise<Headers>;
   /**
    * A call that gets 401 is retried until the credentials work, whatever its deadline. With `true`, so is one that gets 403.
    * With `false`, both statuses are final.
@@ -89,11 +90,11 @@ export class Outside {
   }
 
   /** The status counts, whatever becomes of the rest. */
-  async attempt(request: Request, timeoutMs: number, warn: (text: string) => void): Promise<Reply> {
+  async attempt(call: Event, request: Request, timeoutMs: number, warn: (text: string) => void): Promise<Reply> {
     const endsAt = performance.now() + timeoutMs;
     let headers: Headers = this.headers;
     try {
-      if (this.headersFrom) headers = await within(timeoutMs, () => new Error(`no result within ${timeoutMs} ms`), () => this.currentHeaders());
+      if (this.headersFrom) headers = await within(timeoutMs, () => new Error(`no result within ${timeoutMs} ms`), () => this.currentHeaders(call));
     } catch (error) {
       // It may name a secret, so it stays out of the log of the bus.
       warn(`the function for the headers of a call failed: ${String(error)}`);
@@ -107,8 +108,8 @@ export class Outside {
     this.connections.close();
   }
 
-  private async currentHeaders(): Promise<Headers> {
-    const given = this.headersFrom ? await this.headersFrom() : {};
+  private async currentHeaders(call: Event): Promise<Headers> {
+    const given = this.headersFrom ? await this.headersFrom(call) : {};
     const why = flawOfHeaders(given);
     if (why) throw new TypeError(why);
     return { ...this.headers, ...inLowerCase(Object.entries(given)) };

@@ -142,8 +142,9 @@ pub(super) fn marked(shared: &Shared, events: &[Arc<Event>]) -> Vec<Arc<Event>> 
 }
 
 /// The places of a page's events, which show whether the page has changed.
-pub(super) fn places(events: &[Arc<Event>]) -> Vec<String> {
-    events.iter().map(|event| place_of(event)).collect()
+pub(super) fn places(events: &[Arc<Event>]) -> Vec<(String, usize)> {
+    // An event changes only when it loses personal values.
+    events.iter().map(|event| (place_of(event), dacapo_core::personal::values(event).count())).collect()
 }
 
 /// The place of the event at `end`. That event is often in the page, which saves a read.

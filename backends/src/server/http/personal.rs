@@ -74,6 +74,9 @@ pub(super) async fn forget(
         outcome.found = Some(search.findings());
     }
     if !input.dry_run {
+        if let Some(why) = outcome.found.as_ref().and_then(Findings::ambiguity) {
+            return Err(refusal(StatusCode::BAD_REQUEST, &why));
+        }
         // The copies of values that the search has found are forgotten first.
         for copies in outcome.found.iter().flat_map(Findings::forgetting_copies) {
             commit(&shared, permit.clone(), &copies).await?;
@@ -99,6 +102,12 @@ pub(super) async fn lift(
     Ok(json(StatusCode::OK, &commit(&shared, permit, &change).await?))
 }
 
+/// The error for a sentence whose advice follows its last semicolon.
+fn refusal(status: StatusCode, message: &str) -> HttpError {
+    let (detail, help) = message.rsplit_once("; ").unwrap_or((message, "see /openapi.json"));
+    HttpError::new(status, detail, help)
+}
+
 async fn book(shared: &Shared) -> Result<Book, HttpError> {
     let (mut book, mut query) = (Book::default(), Book::query());
     loop {
@@ -113,20 +122,16 @@ async fn book(shared: &Shared) -> Result<Book, HttpError> {
 
 /// Checks that the store can forget, and that the change is valid, and returns the book. The bus checks the change again.
 async fn checked(shared: &Shared, change: &Change) -> Result<Book, HttpError> {
-    let refusal = |status, message: String| {
-        let (detail, help) = message.rsplit_once("; ").unwrap_or((&message, "see /openapi.json"));
-        HttpError::new(status, detail, help)
-    };
     // An attempt at cleaning shows whether the store can forget. Other errors may pass, and are left to the later cleaning.
     match shared.port.clean().await {
         Err(error) if error == Cleaning::unsupported() => {
-            return Err(refusal(StatusCode::NOT_IMPLEMENTED, error.to_string()));
+            return Err(refusal(StatusCode::NOT_IMPLEMENTED, &error.to_string()));
         }
-        Err(StoreError::NotAStore(message)) => return Err(refusal(StatusCode::INTERNAL_SERVER_ERROR, message)),
+        Err(StoreError::NotAStore(message)) => return Err(refusal(StatusCode::INTERNAL_SERVER_ERROR, &message)),
         _ => {}
     }
     let book = book(shared).await?;
-    book.check(change).map_err(|message| refusal(StatusCode::BAD_REQUEST, message))?;
+    book.check(change).map_err(|message| refusal(StatusCode::BAD_REQUEST, &message))?;
     Ok(book)
 }
 

@@ -14,7 +14,10 @@ use std::{
 use dacapo_core::store::{Cleaning, StoreError};
 
 use crate::{
-    personal::list::{self, Entry},
+    personal::{
+        PUT_ASIDE,
+        list::{self, Entry},
+    },
     sqlite::{
         Db, Options, error,
         files::{Files, directory_of},
@@ -52,7 +55,20 @@ impl Db {
         let set_aside = side_files(store, options, |rest| {
             [".before-restore", ".restoring", "-wal.overwritten"].iter().any(|start| rest.starts_with(start))
         });
-        Ok(Cleaning::Done(set_aside.iter().map(|path| format!("{}, which was put aside", path.display())).collect()))
+        Ok(Cleaning::Done(set_aside.iter().map(|path| format!("{}{PUT_ASIDE}", path.display())).collect()))
+    }
+
+    /// The entries that the list beside the store has of this log, and the log lacks. Such a store was set back by other means than a restore.
+    pub(in crate::sqlite) fn entries_lost(&mut self, store: &Path) -> Result<Vec<Entry>, StoreError> {
+        // Cleaning reports a list that cannot be used.
+        let Ok(content) = fs::read(list::beside(store)) else { return Ok(Vec::new()) };
+        let (own, log) = self.snapshot(|snapshot| list::of_log(|query| snapshot.query(query)))?;
+        let mut known: BTreeSet<String> = own.iter().map(Entry::line).collect();
+        Ok(list::read(&content)
+            .into_iter()
+            .flatten()
+            .filter(|it| Some(it.log) == log && known.insert(it.line()))
+            .collect())
     }
 
     /// Updates the list of forgotten persons. It is written in full, since an earlier attempt may be torn or not synced.

@@ -46,7 +46,7 @@ fn a_restore_applies_the_list_and_refuses_without_it() {
         ends(0, here, &format!("restore monday.db --db bus.db {how}"));
         assert_eq!(names("bus.db"), left);
     }
-    assert!(ends(0, here, "forget user-2 --db bus.db").contains("not reached bus.db.before-restore"));
+    assert!(ends(3, here, "forget user-2 --db bus.db").contains("not reached bus.db.before-restore"));
     ends(0, here, "restore told.db --db plain.db --without-personal --without-forgotten");
     assert_eq!([names("told.db"), names("plain.db")], [[true; 2], [false; 2]]);
     assert!(!holders(here, "Hopper").iter().any(|file| file.starts_with("plain.db")));

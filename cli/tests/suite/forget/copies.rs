@@ -58,7 +58,7 @@ fn an_error_from_before_the_declaration_is_forgotten_in_a_fork() {
     ends(0, here, &format!("personal Placed name --bus {}", bus.url));
     drop((service, bus));
 
-    ends(0, here, "forget user-2 --db bus.db");
+    ends(3, here, "forget user-2 --db bus.db");
     ends(0, here, "fork bus.db new.db --personal --redeliver");
     let forgettings = ends(0, here, "events --db new.db --json type:$Forgotten");
     assert!(forgettings.contains("$copy/new-log"), "no list of keys hides what the fork has moved: {forgettings}");
@@ -116,7 +116,7 @@ fn files_made_from_a_store_have_its_mode_and_a_backup_is_no_store() {
         "fork bus.db made/fork.db",
         "export bus.db -o made/log.jsonl",
         "restore made/monday.db --db made/back.db --forgotten bus.db.forgotten",
-        "forget user-2 --db bus.db --list made/list",
+        "forget user-1 --db bus.db --list made/list",
     ] {
         ends(0, here, line);
     }

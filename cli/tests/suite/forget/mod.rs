@@ -5,6 +5,7 @@ mod copies;
 mod customers;
 mod events;
 mod following;
+mod leftovers;
 mod postgres;
 mod prefixes;
 mod simulated;

@@ -1,0 +1,101 @@
+//! Where a forgotten value might be left: requests, cached pages, stores that were set back, and forks.
+
+use std::{fs, os::unix::fs::PermissionsExt as _};
+
+use serde_json::json;
+
+use super::{ends, holders, publish};
+use crate::support::{Scratch, http, process};
+
+const PARCELS: &str = r#"
+bus:register("parcels")
+bus:personal("Created", { "address" }, "recipient")
+bus:add_rebuild_handler("Created", function(_, key) redis:set(key, true) end)
+bus:add_route("/{id}", POST, function(_, _, args) return redis:get(args.id) and HTTP_CONFLICT or HTTP_NOT_FOUND end)"#;
+
+#[test]
+fn a_request_that_has_read_a_key_goes_with_its_only_person() {
+    let scratch = Scratch::new("forget-links");
+    let here = scratch.path();
+    fs::write(here.join("parcels.lua"), PARCELS).expect("can be written");
+    let bus = process::bus(here);
+    let service = process::service(here, &bus, "parcels.lua", &["--state", "memory"]);
+    service.until("GET", "/readyz", |status, _| status == 200);
+    for (id, key, recipient, address) in
+        [("a", "own", 7, "Élysée Lane"), ("b", "both", 7, "Élysée Lane"), ("c", "both", 8, "Elm Row")]
+    {
+        publish(&bus, [id, "Created", key], &json!({ "recipient": recipient, "address": address }).to_string());
+    }
+    for (key, note) in [("own", "Foxglove"), ("both", "Larkspur")] {
+        assert_eq!(service.ask_once(key, "POST", &format!("/{key}"), &json!({ "note": note }).to_string()).0, 409);
+    }
+    bus.publish("Printed", &["label-1", "label-2"], &json!({ "line": "ELYSEE LANE" }));
+    let said = ends(3, here, &format!("forget recipient-7 --bus {}", bus.url));
+    for words in ["on the keys both, own", "and 1 more, in the data", "a request that has only read both"] {
+        assert!(said.contains(words), "{words}: {said}");
+    }
+    assert!(holders(here, "Foxglove").is_empty() && !holders(here, "Larkspur").is_empty());
+}
+
+#[test]
+fn a_name_of_two_persons_is_refused_and_a_cached_page_is_sent_anew() {
+    let scratch = Scratch::new("forget-namesakes");
+    let here = scratch.path();
+    let bus = process::bus(here);
+    for (event_type, kind) in [("Ordered", "customer"), ("Hired", "driver")] {
+        ends(0, here, &format!("personal {event_type} email --about {kind} --bus {}", bus.url));
+        publish(
+            &bus,
+            [kind, event_type, "depot"],
+            &json!({ kind: 7, "email": format!("{kind}@example.com") }).to_string(),
+        );
+    }
+    assert!(ends(2, here, &format!("forget 7 --bus {}", bus.url)).contains("customer-7, driver-7"));
+    assert_eq!(bus.ask("POST", "/v1/forgotten", r#"{"persons":["7"]}"#).0, 400);
+    ends(3, here, &format!("forget costumer-7 --bus {}", bus.url));
+
+    let get = |path: &str, headers: &[&str]| {
+        http::request(bus.url.trim_start_matches("http://"), &format!("GET {path}"), headers, "")
+    };
+    let cached = ["/v1/events?key=depot", "/v1/keys/depot"].map(|path| {
+        let head = get(path, &[]).head;
+        (path, head.lines().find(|line| line.starts_with("etag:")).expect("is tagged").replace("etag", "if-none-match"))
+    });
+    let statuses = || cached.each_ref().map(|(path, header)| get(path, &[header]).status);
+    assert_eq!(statuses(), [304, 304]);
+    ends(0, here, &format!("forget customer-7 --bus {}", bus.url));
+    assert_eq!(statuses(), [200, 200]);
+}
+
+#[test]
+fn a_store_that_is_set_back_by_hand_forgets_again() {
+    let scratch = Scratch::new("forget-set-back");
+    let here = scratch.path();
+    ends(0, here, "personal Named name --db bus.db");
+    publish(&process::bus(here), ["a", "Named", "user-1"], r#"{"name":"Lovelace"}"#);
+    assert_eq!(fs::metadata(here.join("bus.db")).expect("is there").permissions().mode() & 0o777, 0o600);
+    ends(0, here, "personal Named nickname --db bus.db");
+    let earlier = fs::read(here.join("bus.db")).expect("is there");
+    ends(0, here, "forget user-1 --db bus.db");
+    fs::write(here.join("bus.db"), earlier).expect("can be written");
+    assert_eq!(process::bus(here).events("user-1")[0]["data"]["name"], "(forgotten)");
+    assert!(holders(here, "Lovelace").is_empty());
+}
+
+#[test]
+fn only_a_fork_that_may_replace_the_original_has_its_values() {
+    let scratch = Scratch::new("forget-staging");
+    let here = scratch.path();
+    ends(0, here, "personal Named name --db bus.db");
+    publish(&process::bus(here), ["a", "Named", "user-1"], r#"{"name":"Lovelace"}"#);
+    assert!(ends(0, here, "fork bus.db staging.db").contains("placeholders"));
+    ends(0, here, "fork bus.db next.db --keep-tokens");
+    let holders = holders(here, "Lovelace");
+    assert!(
+        holders.contains(&"next.db".to_owned()) && !holders.iter().any(|it| it.starts_with("staging")),
+        "{holders:?}"
+    );
+    assert!(ends(2, here, "join bus.db staging.db -o both.db").contains("--keep-tokens"));
+    assert!(ends(2, here, "restore staging.db --db bus.db").contains("--without-personal"));
+    ends(0, here, "restore staging.db --db bus.db --without-personal");
+}
