@@ -63,7 +63,7 @@ def a_renamed_service_repeats_no_timer_and_no_tick(world: World) -> None:
     """A tick that the bus refuses with the words `timers have no effect` has not failed, and waits for the next interval."""
     world.serve()
     former = world.service(name="billing", timer=400_000_000)
-    world.handled(world.publish(told("ann", timers=[{"type": "Echo", "after": 9999}])))
+    world.handled(world.publish(event("Told", "ann", {"emit": [], "calls": [], "timers": [{"type": "Echo", "after": 9999}]})))
     world.events(1, type="Ticked")
     former.stop()
     world.service(timer=400_000_000).logs("billing, which is gone, has run this tick")

@@ -19,8 +19,8 @@ def counted(count: int, event: Event) -> int:
 @service.on("Ordered")
 async def decide(order: Event, step: Step[int]) -> None:
     shelf, wanted = order.data["shelf"], order.data["count"]
-    # What the step reads is guarded: if the shelf changes meanwhile, this function runs again. The service's read is not.
-    count = await (service.state(shelf) if MISTAKE else step.state(shelf))
+    # What the step reads is guarded: if the shelf changes meanwhile, this function runs again.
+    count = await (service.state_unguarded(shelf) if MISTAKE else step.state(shelf))
     if count < wanted:
         step.emit("Declined", order.key, {"left": count})
     else:

@@ -102,6 +102,7 @@ fn the_service_in_python_passes_with_todays_client() {
     project.passes(2);
     if repeats(false, true) {
         project.ends(0, &project.commands("Simulate it with a test"));
+        replace(&project.folder.join("service.py"), "service.state(shelf)", "service.state_unguarded(shelf)");
         project.fails_with_mistake("service.py", ["MISTAKE = False", "MISTAKE = True"], "shelves");
     }
 }
@@ -113,6 +114,7 @@ fn the_service_in_typescript_passes_with_todays_client() {
     project.ends(0, "dacapo sim --seeds 1");
     if repeats(false, true) {
         project.ends(0, &project.commands("Simulate it with a test"));
+        replace(&project.folder.join("service.ts"), "service.state(shelf)", "service.stateUnguarded(shelf)");
         project.fails_with_mistake("service.ts", ["MISTAKE = false", "MISTAKE = true"], "shelves");
     }
 }
