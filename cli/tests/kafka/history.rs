@@ -88,7 +88,8 @@ fn a_copy_follows_a_restore_timers_and_forgettings() {
     ]);
     until(|| former.events().len() == 4);
     former.settle();
-    former.run("forget k");
+    // The restore has put a store aside.
+    former.start("forget k").ends_with(3);
     former.settle();
     assert!(new.bridge("fill copy").ends_with(0).contains("20 taken back by a restore"));
     assert_eq!(history(&new), history(&former));

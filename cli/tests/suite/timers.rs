@@ -49,7 +49,7 @@ const FIRED: [&str; 2] = ["user-1 ada@example.test", "user-2 (forgotten)"];
 fn with_due_timers(test: &str) -> Scratch {
     let scratch = Scratch::new(test);
     serve(&scratch, "empty.db").publish("$TimerCancelled", &["nobody"], &json!({ "name": "x" }));
-    says(&scratch, "fork empty.db held.db");
+    says(&scratch, "fork empty.db held.db --keep-tokens");
     let bus = serve(&scratch, "held.db");
     says(&scratch, &format!("personal Due email --bus {}", bus.url));
     for (key, name) in [("user-1", "replaced"), ("user-1", "ada"), ("user-2", "hopper"), ("user-3", "cancelled")] {
@@ -59,7 +59,7 @@ fn with_due_timers(test: &str) -> Scratch {
     let said = says(&scratch, &format!("forget user-2 --bus {}", bus.url));
     assert!(said.contains("1 value"), "the search knows what timers hold: {said}");
     drop(bus);
-    says(&scratch, "fork held.db due.db --timers");
+    says(&scratch, "fork held.db due.db --timers --keep-tokens");
     scratch
 }
 
@@ -94,7 +94,7 @@ fn what_a_timer_has_forgotten_is_marked_also_after_its_person_is_lifted() {
     let held = serve(&scratch, "held.db");
     says(&scratch, &format!("forget user-2 --lift --bus {}", held.url));
     drop(held);
-    says(&scratch, "fork held.db lifted.db --timers");
+    says(&scratch, "fork held.db lifted.db --timers --keep-tokens");
     let bus = serve(&scratch, "lifted.db");
     assert_eq!(fired(&bus, "last"), FIRED);
     let marks =

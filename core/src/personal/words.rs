@@ -147,12 +147,13 @@ mod tests {
             r"cannot greet Zo\u{eb} O\'Neil\n𠮷田",
             r"b'Zo\xc3\xab O\x27Neil 𠮷田' 'Zo\xeb'",
             r"Zo\195\171 O'Neil\10𠮷田",
+            "ZOE O'NEIL 𠮷田",
             "to=Zo%C3%AB+O%2527Neil%0A𠮷田",
             "<b>Zo&#235; O&amp;#x27;Neil&nbsp;𠮷田</b>",
         ] {
             assert!(Decodings::of(text).contain(&value), "{text}");
         }
-        assert!(!Decodings::of(r"Zoe O'Neil 𠮷田 \u12 % &#; \ \999 &").contain(&value));
+        assert!(!Decodings::of(r"Zoa O'Neil 𠮷田 \u12 % &#; \ \999 &").contain(&value));
         assert!(Decodings::of(r#""C:\\new 100%25""#).contain(&Words::of(r"C:\new 100%25")));
     }
 }

@@ -69,7 +69,7 @@ fn a_released_store_takes_schema_7_with_its_first_declaration_and_keeps_its_chai
     let verified = ends(0, here, "verify --db old.db");
     ends(0, here, "personal UserCreated name --db old.db");
     assert_eq!(fs::read(here.join("old.db")).expect("is there")[60..64], [0, 0, 0, 7]);
-    let said = ends(0, here, "forget user-ada --db old.db");
+    let said = ends(3, here, "forget user-ada --db old.db");
     for place in
         ["0 values", "older than the declaration", "a kept request or response", "the key", "except in the places"]
     {

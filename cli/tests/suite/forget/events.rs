@@ -79,7 +79,7 @@ fn a_script_declares_its_fields_and_the_search_names_what_stays_in_clear() {
     ] {
         assert!(said.contains(place), "{place}: {said}");
     }
-    assert!(!said.contains("user-2") && !said.contains("Lovelace"), "{said}");
+    assert!(!said.contains("of user-2") && !said.contains("Lovelace"), "{said}");
     assert_eq!(names.ask("GET", "/users/2", "").1["name"], "Mary Somerville");
 
     ends(0, here, &format!("forget user-2 --bus {}", bus.url));

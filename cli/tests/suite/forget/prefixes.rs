@@ -76,7 +76,8 @@ fn forget_names_what_stays_on_other_keys_and_its_commands_erase_that() {
     assert!(on_bus("personal").contains("Noted: note; the person is its key; only on keys that begin with order-"));
     assert!(on_bus("forget guest-3 --no-search").contains("not reached Noted on keys that do not begin with order-"));
 
-    let text = on_bus("forget guest-1");
+    let forget = || ends(3, &scratch, &format!("forget guest-1 --bus {}", bus.url));
+    let text = forget();
     assert!(
         text.contains("0 values to delete, and 3 places in clear")
             && text.contains("Mailed at")
@@ -87,7 +88,7 @@ fn forget_names_what_stays_on_other_keys_and_its_commands_erase_that() {
     let commands: Vec<&str> = text.split('`').filter_map(|part| part.strip_prefix("dacapo ")).collect();
     let [declare, fork] = commands[..] else { panic!("{text}") };
     on_bus(declare);
-    assert!(!on_bus("forget guest-1").contains("to erase") && !on_bus("personal").contains("only on keys"));
+    assert!(!forget().contains("to erase") && !on_bus("personal").contains("only on keys"));
     drop(bus);
 
     std::fs::create_dir(scratch.join("new")).expect("is made");

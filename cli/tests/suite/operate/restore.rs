@@ -55,7 +55,7 @@ fn accident(test: &str) -> Scratch {
 fn brings_the_timers_back(directory: &Path, command: &str, store: &str, fork: &str) {
     assert!(ends(0, directory, command).contains("3 changes of timers"));
     assert!(ends(0, directory, command).contains("brought back 0 events"));
-    ends(0, directory, &format!("fork {store} {fork} --timers"));
+    ends(0, directory, &format!("fork {store} {fork} --timers --keep-tokens"));
     let bus = serve(directory, fork);
     bus.until("user-4", |events| events.len() == 2);
     let (_, page) = bus.ask("GET", "/v1/events?type=Due", "");

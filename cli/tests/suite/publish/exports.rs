@@ -57,7 +57,7 @@ impl Log {
 #[test]
 fn declarations_forgettings_and_liftings_are_carried_over_once() {
     let (from, to) = (Log::of_person("once", "Erika"), Log::new("once"));
-    from.run("forget user-1 user-2");
+    from.run("forget user-1 user-2 --no-search");
     from.run("forget user-1 --lift");
     from.sign("user-1", "Zelda");
     for _ in 0..2 {

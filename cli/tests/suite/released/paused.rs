@@ -38,7 +38,10 @@ fn a_store_keeps_its_pause_and_the_prefix_of_its_declaration() {
     let bus = process::bus(&scratch);
     let on_bus = |line: &str| ends(0, &scratch, &format!("{line} --bus {}", bus.url));
     assert!(on_bus("why").contains("dacapo pause --resume members"));
-    assert!(on_bus("forget member-1 guest-1").contains("1 value to delete, and 1 place in clear"));
+    assert!(
+        ends(3, &scratch, &format!("forget member-1 guest-1 --bus {}", bus.url))
+            .contains("1 value to delete, and 1 place in clear")
+    );
     let emails = ["member-1", "guest-1"].map(|key| bus.events(key)[0]["data"]["email"].clone());
     assert_eq!(emails, ["(forgotten)", "grace@example.org"]);
 }

@@ -143,9 +143,9 @@ fn old_values_can_be_forgotten_after_a_personal_fork_and_no_fork_brings_one_back
     site.says(&format!("verify --db old.db --expect {}", recorded.from[0].head), 0, "");
     assert_eq!(log(&site, "new.db")[0].data, log(&site, "old.db")[0].data);
 
-    site.says("fork new.db before.db", 0, "");
+    site.says("fork new.db before.db --keep-tokens", 0, "");
     site.bus("new.db").says("forget user-1", 0, "");
-    site.says("fork new.db early.db --at 2", 0, "");
+    site.says("fork new.db early.db --at 2 --keep-tokens", 0, "");
     site.bus("early.db").publish("again", "UserCreated", "user-1", &json!({ "user": 1, "name": "Adelheid" }));
     site.bus("before.db").publish("more", "UserCreated", "user-1", &json!({ "user": 1, "name": "Adelheid II" }));
     site.says("join before.db new.db -o joined.db", 0, "");
