@@ -107,6 +107,7 @@ impl Pair {
                 delivery_deadline_ms: 10_000,
                 credit: hello.credit,
                 folded: None,
+                annexes: true,
             }
             .into(),
             ToBus::Rebuild(rebuild) => {

@@ -259,3 +259,11 @@ pub(crate) fn query_json<T: DeserializeOwned>(
     let text: Option<String> = cache.prepare_cached(sql)?.query_row(parameters, |row| row.get(0)).optional()?;
     Ok(text.as_deref().map(serde_json::from_str).transpose()?)
 }
+
+/// The checksum by which the cache knows an event again. That of a record leaves its contents out, since they expire.
+pub(crate) fn checksum(event: &dacapo_core::Event) -> u64 {
+    if event.event_type.as_str() == dacapo_core::bookkeeping::REQUEST_ANSWERED {
+        return dacapo_core::digest::digest_of(0, &(&event.id, event.position, event.time));
+    }
+    dacapo_core::digest::checksum(event)
+}

@@ -23,9 +23,10 @@ use dacapo_backends::clock::SystemClock;
 use dacapo_core::{
     Event, EventType, Position, WallTime,
     bookkeeping::REQUEST_ANSWERED,
-    digest::{checksum, digest_of},
+    digest::digest_of,
     hooks::Clock as _,
     limits::{self, PAGE_EVENTS_MAX},
+    personal::Expiry,
     store::{Query, QueryPage},
 };
 use dacapo_service::invariants::{Declarations, Evaluator, RecordedRequest};
@@ -34,6 +35,7 @@ use rusqlite::{Connection, Transaction, TransactionBehavior};
 use crate::{
     Error, Report, Rules, Snapshot, Source,
     batch::Batch,
+    cache::checksum,
     cache::{self, Head},
     kept,
 };
@@ -214,6 +216,12 @@ impl Checker {
         let mut snapshot = unless_emptied(Snapshot::at(&self.cache, Arc::clone(&self.rules), &self.last)?, &self.last)?;
         snapshot.now = now.unwrap_or(snapshot.now);
         Report::build(&snapshot, &mut self.source, behind)
+    }
+
+    /// How far the recorded requests have expired. Rules cannot judge those.
+    #[doc(hidden)]
+    pub fn expiry(&mut self) -> Result<Option<Expiry>, Error> {
+        Ok(self.source.query(&Expiry::query())?.events.first().and_then(|event| Expiry::of(event)))
     }
 
     fn try_step(&mut self, events_max: usize) -> Result<Step, Error> {

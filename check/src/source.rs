@@ -35,7 +35,7 @@ impl Source {
 
     /// A running bus. Use a new client, from `Client::builder(url).build()`. Its token must read all types.
     pub fn bus(client: Client) -> Self {
-        Self(Kind::Bus { client, runtime: None, reads_all_types: false })
+        Self(Kind::Bus { client: client.with_requests(), runtime: None, reads_all_types: false })
     }
 
     pub(crate) fn page_after(&mut self, cursor: Position, limit: usize) -> Result<QueryPage, Error> {

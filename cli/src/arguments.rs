@@ -360,6 +360,9 @@ pub(crate) struct EventsArguments {
     /// Keep printing new events
     #[arg(long)]
     pub(crate) follow: bool,
+    /// Also print the contents of recorded requests, which are otherwise left out unless a key or an id is named
+    #[arg(long)]
+    pub(crate) requests: bool,
     /// Print only the newest N events
     #[arg(short = 'n', long, value_name = "N")]
     pub(crate) limit: Option<u64>,

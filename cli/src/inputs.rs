@@ -46,7 +46,7 @@ fn file_hash(file: &Path) -> Option<String> {
 }
 
 /// Whether the file has a name like `.env`, `prod.env` or `.env.local`.
-fn is_env_file(file: &Path) -> bool {
+pub(crate) fn is_env_file(file: &Path) -> bool {
     file.file_name().is_some_and(|name| name.to_string_lossy().split('.').skip(1).any(|part| part == "env"))
 }
 

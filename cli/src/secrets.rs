@@ -1,4 +1,4 @@
-//! Keeps the secrets of plans out of `--json`, and warns where a plan must be written out with its secrets.
+//! Keeps the secrets of flags and plans out of errors, JUnit and `--json`, and warns where a plan must be written out with its secrets.
 
 use std::collections::BTreeSet;
 
@@ -35,9 +35,14 @@ pub(crate) fn masked_line(line: String) -> (String, Option<String>) {
 
 /// An error with its causes, without control characters and without the secrets of this command line.
 pub(crate) fn masked_error(error: &anyhow::Error) -> String {
-    let command: Vec<String> = std::env::args_os().map(|it| quote(it.display())).collect();
-    let text = secrets::without(&format!("{error:#}"), &secrets::of_flags(&command.join(" ")));
-    text.lines().map(readable).collect::<Vec<_>>().join("\n")
+    masked(&format!("{error:#}")).lines().map(readable).collect::<Vec<_>>().join("\n")
+}
+
+/// A text without the secrets of this command line, and without those in the flags of any command that it has.
+pub(crate) fn masked(text: &str) -> String {
+    let own: Vec<String> = std::env::args_os().map(|it| quote(it.display())).collect();
+    let commands = text.lines().filter(|line| line.contains(" --")).map(str::to_owned).chain([own.join(" ")]);
+    secrets::without(text, &commands.flat_map(|command| secrets::of_flags(&command)).collect())
 }
 
 /// Describes what a user would publish by committing this plan of programs.

@@ -85,7 +85,8 @@ pub(crate) fn run(terminal: &Terminal, arguments: &ServeArguments) -> anyhow::Re
         // The host check protects against DNS rebinding; a rebound page has no token, so with --auth it is not needed.
         let hosts = (!settings.auth).then_some(settings.hosts);
         let (limits, cors_origins) = (settings.limits, settings.cors);
-        let config = ServerConfig { limits, tokens, spans, cors_origins, hosts, ..ServerConfig::default() };
+        let retention = Some(settings.retention);
+        let config = ServerConfig { limits, retention, tokens, spans, cors_origins, hosts, ..ServerConfig::default() };
         let scheme = if certificate.is_some() { "https" } else { "http" };
         terminal.object("listening", &Listening { bus: format!("{scheme}://{address}"), db: shown.clone() });
         terminal.line(format_args!("{} {scheme}://{address}  store {shown}  (Ctrl-C stops it)", strong("bus")));

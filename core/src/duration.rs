@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-/// Parses a number with its unit: `250ms`, `90s`, `1.5m`, `2h`. Returns `None` for any other text, or if the microseconds
+/// Parses a number with its unit: `250ms`, `90s`, `1.5m`, `2h`, `30d`. Returns `None` for any other text, or if the microseconds
 /// do not fit into 64 bits.
 pub fn parse(text: &str) -> Option<Duration> {
     let unit_at = text.find(|letter: char| !letter.is_ascii_digit() && letter != '.')?;
@@ -12,6 +12,7 @@ pub fn parse(text: &str) -> Option<Duration> {
         "s" => 1_000_000,
         "m" => 60_000_000,
         "h" => 3_600_000_000,
+        "d" => 86_400_000_000,
         _ => return None,
     };
     let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
@@ -48,7 +49,7 @@ mod tests {
         for (text, ms) in [("250ms", 250), ("90s", 90_000), ("15m", 900_000), ("1.5h", 5_400_000), (".5s", 500)] {
             assert_eq!(parse(text), Some(Duration::from_millis(ms)), "{text}");
         }
-        for text in ["", "90", "s", ".s", "-1s", "1.2.3s", "1 s", "1d", "0.1234567890s", "9999999999999999999s"] {
+        for text in ["", "90", "s", ".s", "-1s", "1.2.3s", "1 s", "1w", "0.1234567890s", "9999999999999999999s"] {
             assert_eq!(parse(text), None, "{text}");
         }
     }

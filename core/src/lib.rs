@@ -96,6 +96,8 @@ pub mod planted;
 pub mod read_model;
 pub mod readable;
 pub mod recorded;
+#[doc(hidden)]
+pub mod secrets;
 pub mod sizes;
 pub mod store;
 pub mod streams;

@@ -84,6 +84,8 @@ bugs! {
     UntriedRecordOutlivesTerm = "untried-record-outlives-term": "a bus believes a record of untried calls, although another bus has led since";
     ForgettingOmitsKey = "forgetting-omits-key": "a forgetting does not name one of the keys that had values of its person";
     EarlierForgettingMissed = "earlier-forgetting-missed": "an instance that was away during two forgettings obeys only the later one";
+    RequestExpiresEarly = "request-expires-early": "a recorded request expires together with an older one, before its time";
+    ExpiredRequestSucceeds = "expired-request-succeeds": "a request under the key of an expired one gets the first one's status";
 }
 
 impl std::fmt::Display for Bug {

@@ -65,6 +65,40 @@ impl Answered {
     }
 }
 
+/// The body of the 409 that any request gets under the idempotency key of one that has expired.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct ExpiredRepeat {
+    /// A sentence for people.
+    pub error: String,
+    /// The status that the first request got.
+    pub first_status: u16,
+    /// Whether the first request has written events.
+    pub took_effect: bool,
+}
+
+impl ExpiredRepeat {
+    /// The status of the response.
+    pub const STATUS: u16 = 409;
+
+    /// The body for this record.
+    pub fn of(record: &Answered) -> Self {
+        // A record has no `request` if its response has left no room for that.
+        let took_effect = record.request.as_ref().map_or(record.status < 400, |request| request.emitted > 0);
+        let (first_status, effect) = (record.status, if took_effect { "took effect" } else { "had no effect" });
+        let error = format!(
+            "this Idempotency-Key belongs to a request that has expired; that got {first_status} and {effect}, and this \
+             one has none; use a new key for a new request"
+        );
+        Self { error, first_status, took_effect }
+    }
+
+    /// Reads a response, if it is such a one.
+    pub fn read(status: u16, body: &str) -> Option<Self> {
+        (status == Self::STATUS).then(|| serde_json::from_str(body).ok()).flatten()
+    }
+}
+
 impl Recorded {
     /// The entry in `left_out` that stands for the whole body.
     pub const BODY: &str = "the body";

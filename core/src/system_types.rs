@@ -15,6 +15,7 @@ pub const ALL: &[&str] = &[
     "$AttemptsNoted",
     "$CallUnknown",
     "$CallsUntried",
+    "$Expired",
     "$Fenced",
     "$FoldsAdded",
     "$ForgettingLifted",

@@ -220,6 +220,21 @@ pub struct Welcome {
     /// What the releases of the service have folded, if that is more than the `hello` has named.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub folded: Option<Box<crate::folds::FoldRecord>>,
+    /// The contents of recorded requests expire on this bus, so a record may have a digest of its secrets.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub annexes: bool,
+}
+
+impl FromBus {
+    /// The events that it carries.
+    #[doc(hidden)]
+    pub fn events_mut(&mut self) -> &mut [Arc<Event>] {
+        match self {
+            Self::Deliver(deliver) => std::slice::from_mut(&mut deliver.event),
+            Self::Events(page) => &mut page.events,
+            _ => &mut [],
+        }
+    }
 }
 
 /// Answers [`Publish`]: one receipt for each event, in order.

@@ -162,9 +162,20 @@ impl Judge {
         self.with_observer_if::<crate::forgetting_is_obeyed::ForgettingIsObeyed>(has_forgettings)
     }
 
-    fn with_observer_if<O: Observer + Default + 'static>(mut self, is_wanted: bool) -> Self {
-        if is_wanted {
-            self.observers.push(Box::<O>::default());
+    /// Also judges [the expiry of requests](crate::requests_expire), if they expire in the run.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn judging_expiry(self, retention: Option<dacapo_core::personal::Retention>) -> Self {
+        self.with_observer(retention.map(crate::requests_expire::RequestsExpire::new))
+    }
+
+    fn with_observer_if<O: Observer + Default + 'static>(self, is_wanted: bool) -> Self {
+        self.with_observer(is_wanted.then(O::default))
+    }
+
+    fn with_observer(mut self, observer: Option<impl Observer + 'static>) -> Self {
+        if let Some(observer) = observer {
+            self.observers.push(Box::new(observer));
             self.subscribers = Subscribers::by_kind(&self.observers, &self.properties);
         }
         self

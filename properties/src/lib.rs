@@ -41,6 +41,7 @@ pub mod property;
 pub mod refusal_is_certain;
 pub mod releases;
 mod renewal;
+pub mod requests_expire;
 pub mod scenario;
 pub mod sometimes;
 mod streams;

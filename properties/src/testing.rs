@@ -288,6 +288,7 @@ impl Run {
             delivery_deadline_ms: 30_000,
             credit,
             folded: None,
+            annexes: true,
         };
         self.send(connection, welcome);
     }
@@ -432,6 +433,7 @@ impl Run {
             delivery_deadline_ms: 30_000,
             credit: 1,
             folded: None,
+            annexes: true,
         };
         self.push(instance, What::FrameReceived { connection: 2, frame: Frame::from(FromBus::from(welcome)) });
     }

@@ -18,6 +18,7 @@ use dacapo_core::{
     CorrelationId, Event, EventId, EventType, Key, Position, Version, WallTime,
     bookkeeping::REQUEST_ANSWERED,
     limits::PAGE_EVENTS_MAX,
+    personal::annex,
     recorded::Answered,
     store::{Completion, LaneRecord, Query, QueryPage, Reader as _, StoreError, Taken},
 };
@@ -236,7 +237,7 @@ impl Log {
     /// When the log begins.
     pub fn first(&mut self) -> Result<WallTime, StoreError> {
         if self.start_time.is_none() {
-            let answer = self.reader.query(&Query { limit: 1, ..Query::default() })?;
+            let answer = self.ask(&Query { limit: 1, ..Query::default() })?;
             self.start_time = answer.events.first().map(|event| event.time);
         }
         Ok(self.start_time.unwrap_or_default())
@@ -247,9 +248,15 @@ impl Log {
         &mut self.reader
     }
 
-    /// Answers a query, as a bus would.
+    /// Answers a query for a page. The secrets in recorded responses are masked.
     pub fn ask(&mut self, query: &Query) -> Result<QueryPage, StoreError> {
-        self.reader.query(query)
+        let mut page = self.reader.query(query)?;
+        for event in &mut page.events {
+            if let Some(masked) = annex::masked(event) {
+                *event = Arc::new(masked);
+            }
+        }
+        Ok(page)
     }
 
     /// Returns the events that match a filter, which must come from [`Log::ready`].
@@ -284,7 +291,7 @@ impl Log {
         let mut exhausted = false;
         while !exhausted && events.len() < wanted && scanned < LOOKED_AT_MAX {
             query.limit = if filter.terms.is_empty() { wanted } else { PAGE_EVENTS_MAX };
-            let answer = self.reader.query(&query)?;
+            let answer = self.ask(&query)?;
             scanned += answer.events.len();
             last = answer.events.last().map(|event| event.position).or(last);
             exhausted = answer.next.is_none();
@@ -327,14 +334,14 @@ impl Log {
         limit: usize,
     ) -> Result<(Vec<Arc<Event>>, Position), LogError> {
         let filter = self.ready(filter)?;
-        let answer = self.reader.query(&Query { cursor: Some(after), limit, ..Query::default() })?;
+        let answer = self.ask(&Query { cursor: Some(after), limit, ..Query::default() })?;
         let reached = answer.events.last().map_or(after, |event| event.position);
         Ok((self.wanted(&filter, answer.events)?, reached))
     }
 
     /// An event by its id.
     pub fn event(&mut self, id: &EventId) -> Result<Option<Arc<Event>>, StoreError> {
-        Ok(self.reader.query(&Query { id: Some(id.clone()), limit: 1, ..Query::default() })?.events.pop())
+        Ok(self.ask(&Query { id: Some(id.clone()), limit: 1, ..Query::default() })?.events.pop())
     }
 
     /// Events by their ids.
@@ -352,7 +359,7 @@ impl Log {
 
     /// Returns at most `limit` direct effects of an event, in order, and whether there are more.
     pub fn effects(&mut self, id: &EventId, limit: usize) -> Result<(Vec<Arc<Event>>, bool), StoreError> {
-        let answer = self.reader.query(&Query { causation: Some(id.clone()), limit, ..Query::default() })?;
+        let answer = self.ask(&Query { causation: Some(id.clone()), limit, ..Query::default() })?;
         Ok((answer.events, answer.next.is_some()))
     }
 
@@ -365,7 +372,7 @@ impl Log {
             limit: 1,
             ..Query::default()
         };
-        Ok(self.reader.query(&query)?.events.pop().filter(|answer| wrote(answer)(event)))
+        Ok(self.ask(&query)?.events.pop().filter(|answer| wrote(answer)(event)))
     }
 
     /// The cause of an event, or else the request that wrote it.
@@ -385,7 +392,7 @@ impl Log {
         // A request's events lie just before its record.
         let before = Query { cursor: Some(event.position), newest_first: true, limit: limit + 1, ..Query::default() };
         let is_written = wrote(event);
-        let before = self.reader.query(&before)?.events.into_iter().rev();
+        let before = self.ask(&before)?.events.into_iter().rev();
         let all: Vec<_> = before.filter(|one| is_written(one)).chain(effects).collect();
         Ok((all.iter().take(limit).cloned().collect(), more || all.len() > limit))
     }
@@ -395,7 +402,7 @@ impl Log {
         let mut query = Query { correlation: Some(id.clone()), ..Query::default() };
         let (mut events, mut bytes) = (Vec::new(), 0);
         loop {
-            let answer = self.reader.query(&query)?;
+            let answer = self.ask(&query)?;
             bytes += payload_bytes(&answer.events);
             events.extend(answer.events);
             let more = answer.next.is_some();
@@ -443,7 +450,7 @@ impl Log {
     ) -> Result<(Vec<Arc<Event>>, bool), StoreError> {
         let query =
             Query { key: Some(key.clone()), cursor: Some(at), newest_first: backwards, limit, ..Query::default() };
-        let answer = self.reader.query(&query)?;
+        let answer = self.ask(&query)?;
         Ok((answer.events, answer.next.is_some()))
     }
 
@@ -491,7 +498,7 @@ impl Log {
         let mut bytes = 0;
         loop {
             query.limit = (limit - events.len()).min(PAGE_EVENTS_MAX);
-            let answer = self.reader.query(&query)?;
+            let answer = self.ask(&query)?;
             bytes += payload_bytes(&answer.events);
             events.extend(answer.events);
             query.cursor = answer.next;

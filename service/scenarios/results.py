@@ -3,7 +3,7 @@
 import hashlib
 import json
 
-from .harness import deposit, event, rule, same
+from .harness import deposit, event, rule, same, until
 
 
 def begin(service, id, amount=1, account="ann", otherwise="refuse", **more):
@@ -51,8 +51,8 @@ def a_release_may_begin_to_keep_results(world):
 
 @rule("decide")
 def a_request_is_recorded_without_its_secrets(world):
-    """Record a request behind its events, in their correlation. Leave secrets out, also of its `hash`. Decline another content or
-    caller under its id. Leave out a body that is large, deep or no JSON."""
+    """Record a request behind its events, in their correlation. Leave secrets out, also of its `hash`; only `secret_hash` covers them.
+    Decline another content, secret or caller under its id. Leave out a body that is large, deep or no JSON."""
     world.serve()
     service = world.service()
     body = {"to": "Zoë", "cards": [{"cardPin": "hunter2", "shipping": 1.5}], "IBAN": "hunter2"}
@@ -63,7 +63,9 @@ def a_request_is_recorded_without_its_secrets(world):
     content = '["POST","/accounts/{id}","ann",{"id":"7"},{"IBAN":"(secret)","cards":[{"cardPin":"(secret)","shipping":1.5}],"to":"Zoë"}]'
     same(answer["data"]["hash"], hashlib.sha256(content.encode()).hexdigest()[:32])
     same(keep(service, "r", request=post(json.dumps(body, sort_keys=True), caller="ann"))["kept"], first["kept"])
-    for other in (post(body, caller="bob"), post(body | {"to": "Bob"}, caller="ann")):
+    whole = f'{answer["key"]}\n{content.replace("(secret)", "hunter2")}'
+    same(answer["data"]["secret_hash"], hashlib.sha256(whole.encode()).hexdigest()[:32])
+    for other in (post(body, caller="bob"), *(post(body | it, caller="ann") for it in ({"to": "Bob"}, {"IBAN": "hunter3"}))):
         assert "another request" in keep(service, "r", request=other)[1]
     for n, unfit in enumerate(["password=hunter2", {"note": "x" * 20_000}, "[" * 99 + "]" * 99, "[" * 99_999, '"\\ud83d"', "1e999"]):
         same(keep(service, f"unfit-{n}", request=post(unfit, parameters={"api_key": "hunter2"})), ("Declined", "has 0"))
@@ -82,6 +84,22 @@ def a_kept_result_is_forgotten_with_its_person(world):
     world.forget("ann")
     same([it["kept"] for it in (keep(service, "kept"), keep(service, "recorded", request=request))], ["none"] * 2)
     same(("Erika" in str(world.events()), len(world.decided())), (False, 2))
+
+
+@rule("decide")
+def a_request_is_declined_once_its_record_has_expired(world):
+    """If a record has `dacapoannex`, decline any request under its id with 409, and say the first status and whether that took effect.
+    An id without a request is recognised as after a forgetting."""
+    world.serve("--keep-requests", "1s")
+    service = world.service()
+    world.publish(deposit(9))
+    keep(service, "plain")
+    keep(service, "made", request=post({}, status=201))
+    keep(service, "refused", 99, request=post({}))
+    until(lambda: all("dacapoannex" in it.get("attributes", ()) for it in world.events(type="RequestAnswered")), "the records expire")
+    assert "got 201 and took effect" in keep(service, "made", request=post({}))[1]
+    assert "got 409 and had no effect" in keep(service, "refused", request=post({"other": 1}))[1]
+    same((keep(service, "plain")["kept"], len(world.decided())), ("none", 2))
 
 
 @rule("decide")

@@ -103,7 +103,7 @@ fn is_same(one: &Event, other: &Event) -> bool {
         && (one.data == other.data || without_forgotten(one, other) == without_forgotten(other, one))
 }
 
-/// The data of `event` without the personal values that are forgotten in `other`.
+/// The data of `event` without the personal values that are forgotten in `other`, and without an annex that has expired there.
 fn without_forgotten(event: &Event, other: &Event) -> Data {
     let is_forgotten =
         |person: &Key| personal::parts(other).iter().any(|it| it.value().is_none() && it.about.contains(person));

@@ -3,8 +3,9 @@
 use std::{collections::BTreeMap, ops::RangeInclusive, sync::Arc};
 
 use dacapo_core::{
-    Key, Position, Term, WallTime,
+    EventType, Key, Position, Term, WallTime,
     access::{TokenBook, token_key},
+    bookkeeping::REQUEST_ANSWERED,
     moment::{Moment, MomentError},
     origin::{FORKED_BY, Origin},
     personal::{self, ALL_VALUES, Book, Change},
@@ -24,9 +25,9 @@ pub struct ForkOptions {
     /// Timers have their effect.
     pub timers: bool,
     /// Tokens stay valid, unless they were revoked since. With this or `personal`, the fork may replace the original, and so
-    /// keeps its personal values.
+    /// keeps its personal values and recorded requests.
     pub keep_tokens: bool,
-    /// Declared personal fields are moved out of all events, which begins a new chain.
+    /// Declared personal fields and the contents of recorded requests are moved out of all events, which begins a new chain.
     pub personal: bool,
 }
 
@@ -40,12 +41,17 @@ pub fn fork(source: &mut Source, target: &Target<'_>, options: &ForkOptions) -> 
     let standing = source.reader.standing()?;
     // The book says which fields are personal, and who is forgotten.
     let book = options.personal.then(|| Book::read(&mut source.reader)).transpose()?;
-    if book.as_ref().is_some_and(Book::is_empty) {
+    let has_records = |source: &mut Source| {
+        let query = Query { types: vec![EventType::of(REQUEST_ANSWERED)], limit: 1, ..Query::default() };
+        source.reader.query(&query).map(|page| !page.events.is_empty())
+    };
+    if book.as_ref().is_some_and(Book::is_empty) && !has_records(source)? {
         let message = format!("no field of {} is personal; name them with `dacapo personal` first", source.name);
         return Err(StoreError::NotAStore(message));
     }
-    let drops_values = !(options.keep_tokens || options.personal || Book::read(&mut source.reader)?.is_empty());
-    let has_placeholders = drops_values || Origin::read(&mut source.reader)?.is_some_and(|it| it.has_placeholders);
+    let is_for_others = !options.keep_tokens && !options.personal;
+    let drops_values = is_for_others && !Book::read(&mut source.reader)?.is_empty();
+    let mut has_placeholders = drops_values || Origin::read(&mut source.reader)?.is_some_and(|it| it.has_placeholders);
     let mut services = Vec::new();
     for current in standing.services {
         // A service that was registered later starts at the fork's end, so that it does not handle all of the past again.
@@ -67,7 +73,8 @@ pub fn fork(source: &mut Source, target: &Target<'_>, options: &ForkOptions) -> 
             completions.entry(completion.position).or_default().push(completion);
         }
         for event in events {
-            let without_values = drops_values.then(|| personal::without(&event, |_| true)).flatten();
+            let without_values = is_for_others.then(|| personal::without_all(&event)).flatten();
+            has_placeholders |= without_values.is_some();
             writer.append(without_values.map_or_else(|| event.clone(), Arc::new))?;
             let mut completions = completions.remove(&event.position).unwrap_or_default();
             // Keep the completions from before the cut.

@@ -116,7 +116,7 @@ pub fn bring_back(
 ) -> Result<Option<Summary>, StoreError> {
     let mut summary = Summary { position: recovered.position, gaps: former.gaps, ..Summary::default() };
     let mut placed = events::place(store, recovered, former, scope, &mut summary)?;
-    values::protect(store, &mut placed.missing, salts)?;
+    values::protect(store, &mut placed.missing, former.store.is_none(), salts)?;
     let mut rows = Vec::new();
     let services = services::replay(store, recovered, former, &placed, &mut rows)?;
     summary.may_lack_types = services.iter().filter(|it| it.may_lack_types).map(|it| it.record.name.clone()).collect();

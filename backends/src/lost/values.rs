@@ -14,7 +14,12 @@ use crate::personal::list;
 /// Moves the values out of events that have them in clear text, as those of an export do, and drops the forgotten ones.
 ///
 /// The restore may have repeated a forgetting and its lifting before these events. So times decide which values it covers.
-pub(super) fn protect(store: &mut dyn Reader, events: &mut [Arc<Event>], mut salts: Salts) -> Result<(), StoreError> {
+pub(super) fn protect(
+    store: &mut dyn Reader,
+    events: &mut [Arc<Event>],
+    is_export: bool,
+    mut salts: Salts,
+) -> Result<(), StoreError> {
     let (listed, _) = list::of_log(|query| store.query(query))?;
     let lost = events.iter().filter_map(|event| Some((event.time, Change::of(event)?)));
     let mut forgotten_at = BTreeMap::<Key, WallTime>::new();
@@ -25,7 +30,7 @@ pub(super) fn protect(store: &mut dyn Reader, events: &mut [Arc<Event>], mut sal
     }
     let mut book = Book::read(store)?;
     for step in events.chunk_by_mut(is_same_step) {
-        if !book.is_empty() && step.iter().all(|event| personal::parts(event).is_empty()) {
+        if (is_export || !book.is_empty()) && step.iter().all(|event| personal::parts(event).is_empty()) {
             book.separate_all(step, &mut salts);
         }
         for event in step {

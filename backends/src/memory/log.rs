@@ -8,7 +8,7 @@ use std::{
 use dacapo_core::{
     Event, EventId, Key, Position, ServiceName, Term, Version, WallTime,
     digest::digest_of,
-    personal::{self, Change},
+    personal::{self, Change, Expiry},
     store::{Commit, Completion, KeyHead, LaneChange, LaneRecord, ServiceRecord, StoreError},
     timer::{self, TimerId},
     unordered::Unordered,
@@ -135,6 +135,13 @@ impl MemoryLog {
             if let Some(Change::Forgotten(persons)) = Change::of(event) {
                 for earlier in &mut self.events {
                     if let Some(left) = personal::without(earlier, |person| persons.contains(person)) {
+                        *earlier = Arc::new(left);
+                    }
+                }
+            }
+            if let Some(expiry) = Expiry::of(event) {
+                for earlier in &mut self.events {
+                    if let Some(left) = expiry.applied_to(earlier) {
                         *earlier = Arc::new(left);
                     }
                 }

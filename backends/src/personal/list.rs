@@ -9,7 +9,7 @@ use std::{
 };
 
 use dacapo_core::{
-    Data, Event, WallTime,
+    Data, Event, Position, WallTime,
     personal::{Book, Change, is_handle},
     store::{Query, QueryPage, Store, StoreError},
     text_file,
@@ -49,10 +49,18 @@ pub fn beside(store: &Path) -> PathBuf {
 
 /// The entries that a log holds, and its [`Entry::log`] unless it is empty.
 pub fn of_log(
+    run: impl FnMut(&Query) -> Result<QueryPage, StoreError>,
+) -> Result<(Vec<Entry>, Option<WallTime>), StoreError> {
+    of_log_after(None, run)
+}
+
+/// The same, with only the entries after a position.
+pub(crate) fn of_log_after(
+    cursor: Option<Position>,
     mut run: impl FnMut(&Query) -> Result<QueryPage, StoreError>,
 ) -> Result<(Vec<Entry>, Option<WallTime>), StoreError> {
     let Some(first) = run(&Query { limit: 1, ..Query::default() })?.events.pop() else { return Ok((Vec::new(), None)) };
-    let (mut entries, mut query) = (Vec::new(), Book::query());
+    let (mut entries, mut query) = (Vec::new(), Query { cursor, ..Book::query() });
     loop {
         let page = run(&query)?;
         entries.extend(page.events.iter().filter_map(|event| Entry::of(event, &first)));

@@ -75,6 +75,8 @@ struct Log {
     has_current_functions: AtomicBool,
     /// The primary was seen to have the table of timers.
     has_timers: AtomicBool,
+    /// Whether the log is known to have the version for annexes.
+    allows_annexes: AtomicBool,
     /// This process has found the [witness](restored) in its place.
     has_seen_witness: AtomicBool,
 }
@@ -154,6 +156,7 @@ impl Log {
             is_copying,
             has_current_functions: AtomicBool::new(false),
             has_timers: AtomicBool::new(false),
+            allows_annexes: AtomicBool::new(false),
             has_seen_witness: AtomicBool::new(false),
         })
     }

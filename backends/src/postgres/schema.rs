@@ -20,6 +20,9 @@ use crate::cluster::Sight;
 /// The schema version to which every log is migrated. A log with [timers] is one version further.
 const VERSION: usize = MIGRATIONS.len();
 
+/// The newest version, which a log gets with its first annex, since older buses cannot read that. It may lack the table of timers.
+const ANNEXES: usize = timers::VERSION + 1;
+
 /// The oldest supported PostgreSQL, in the format of `server_version_num`.
 const SERVER_VERSION_MIN: i32 = 150_000;
 
@@ -56,6 +59,16 @@ impl Log {
             }
         }
         self.lead(Sight::End).await.map(drop)
+    }
+
+    /// Raises the version before a commit with an annex.
+    pub(super) async fn allow_annexes(&self) -> Result<(), StoreError> {
+        if !self.allows_annexes.load(Ordering::Relaxed) {
+            let step = format!("INSERT INTO @.versions VALUES ({ANNEXES}) ON CONFLICT DO NOTHING");
+            self.script(Sight::End, Purpose::Lead, &step).await?;
+            self.allows_annexes.store(true, Ordering::Relaxed);
+        }
+        Ok(())
     }
 
     async fn functions(&self, sight: Sight) -> Result<Functions, StoreError> {
@@ -137,10 +150,8 @@ impl Log {
             return Ok(has_schema.then_some(0));
         }
         match self.script(sight, Purpose::Lead, "SELECT max(version) FROM @.versions").await?.concat().parse() {
-            Ok(version) if version <= timers::VERSION => Ok(Some(version)),
-            Ok(version) => {
-                refuse(format!("has schema {version}, and this build knows {}; use a newer Dacapo", timers::VERSION))
-            }
+            Ok(version) if version <= ANNEXES => Ok(Some(version)),
+            Ok(version) => refuse(format!("has schema {version}, and this build knows {ANNEXES}; use a newer Dacapo")),
             Err(_) => refuse(format!("has something else than a log in the schema {schema}; name another log")),
         }
     }

@@ -74,6 +74,8 @@ impl Log {
         let is_there = self.script(sight, purpose, "SELECT to_regclass('@.timers') IS NOT NULL").await? == ["t"];
         if sight == Sight::End {
             self.has_timers.store(is_there, Ordering::Relaxed);
+            // The version of annexes may be lost in the same way.
+            self.allows_annexes.store(false, Ordering::Relaxed);
         }
         Ok(is_there)
     }

@@ -9,8 +9,8 @@ use std::{
 };
 
 use dacapo_core::{
-    Event, EventId, EventType, InstanceName, Position, Version, digest,
-    personal::{self, Change},
+    Event, EventId, EventType, InstanceName, Key, Position, Version, digest,
+    personal::{self, Change, Expiry, Value, annex::Lifetime},
     store::{Commit, Completion, Ended, LaneChange, StoreError},
 };
 use serde::Serialize;
@@ -38,6 +38,9 @@ impl Log {
         let heads = heads(seen.end.position, &commit.events)?;
         let stored: Vec<_> = commit.events.iter().map(|event| personal::stored(event)).collect();
         let timers = Box::pin(self.timer_rows(commit)).await?;
+        if stored.iter().any(|event| personal::has_annex(event)) {
+            Box::pin(self.allow_annexes()).await?;
+        }
         let mut arguments = Arguments::default();
         for row in [seen, &next] {
             arguments.push(numbers(row)).push(vec![row.leader.clone(), row.lost.as_ref().map(json)]);
@@ -96,13 +99,18 @@ fn json(value: &impl Serialize) -> String {
     serde_json::to_string(value).expect("names and numbers are always JSON")
 }
 
-/// JSON with the personal values of these events, and with the persons whom they forget at which position.
+/// JSON with the personal values of these events, and with the names that they forget before which position.
 fn personal_rows(events: &[Arc<Event>]) -> Option<String> {
+    let expiring = |lifetime: Lifetime| Key::of(format!("{}{}", writes::EXPIRING, lifetime.part()));
     let (mut values, mut forgotten) = (Vec::new(), Vec::new());
     for event in events {
-        values.extend(personal::values(event).map(
-            |it| serde_json::json!({"place": event.position, "part": it.part, "salted": it.salted, "about": it.about}),
-        ));
+        for Value { part, about, salted, .. } in personal::rows(event) {
+            let about: Vec<Key> = about.iter().cloned().chain(Lifetime::of_part(part).map(expiring)).collect();
+            values.push(serde_json::json!({"place": event.position, "part": part, "salted": salted, "about": about}));
+        }
+        if let Some(expiry) = Expiry::of(event) {
+            forgotten.extend(Lifetime::ALL.map(|lifetime| (expiring(lifetime), expiry.through(lifetime).next())));
+        }
         if let Some(change) = Change::of(event) {
             forgotten.extend(change.forgotten_names().into_iter().map(|person| (person, event.position)));
         }

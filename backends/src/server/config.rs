@@ -2,7 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use dacapo_core::{access::TokenBook, limits::Limits, planted::Planted};
+use dacapo_core::{access::TokenBook, limits::Limits, personal::Retention, planted::Planted};
 
 /// What a server does about tokens.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -24,6 +24,8 @@ use super::spans::Spans;
 pub struct ServerConfig {
     /// What the bus may keep and how long it waits.
     pub limits: Limits,
+    /// How long the contents of recorded requests are kept. With `None` none expires, as in most simulations.
+    pub retention: Option<Retention>,
     /// A planted bug, for the harness's own test.
     pub planted: Planted,
     /// Whether a token is demanded of everyone.
@@ -65,6 +67,7 @@ impl Default for ServerConfig {
     fn default() -> Self {
         Self {
             limits: Limits::default(),
+            retention: Some(Retention::default()),
             planted: Planted::NONE,
             tokens: Tokens::Kept,
             inbox_max: 1_024,

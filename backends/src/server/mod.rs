@@ -328,6 +328,9 @@ fn new_bus(shared: &Shared, recovered: Recovered, now: dacapo_core::Now) -> Bus 
     if !shared.world.hooks.recording() {
         bus = bus.with_salts(crate::personal::salts());
     }
+    if let Some(retention) = shared.config.retention {
+        bus = bus.with_retention(retention);
+    }
     if shared.access.holds_timers() {
         bus = bus.with_timers_held();
     }

@@ -1,4 +1,12 @@
 //! Filters what a reader sees, by the event types of its token and by retired types. Every way of reading the log uses it.
+//!
+//! A recorded request comes without its [annex](personal::annex), unless the reader asks for that and may see it:
+//!
+//! | reader | sees |
+//! |---|---|
+//! | the service that has recorded it, an administrator, or anyone on a bus without tokens | all |
+//! | a token with the right to read | those without a secret |
+//! | the token of another service | none |
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -12,10 +20,13 @@ use dacapo_core::{
     bus::{Admin, Bus},
     calendar::rfc3339_millis,
     limits::{PAGE_BYTES_MAX, TYPES_PER_SERVICE_MAX},
-    personal,
+    personal::{
+        self,
+        annex::{self, Lifetime},
+    },
     store::{Query, QueryPage, StoreError},
     streams::{Retirement, has_version},
-    wire::{Error, ErrorCode, Events, Hello, Notice, Read, ReadWhat, ToBus},
+    wire::{Error, ErrorCode, Events, FromBus, Hello, Notice, Read, ReadWhat, ToBus},
 };
 
 use super::{access::Access, shared::Shared};
@@ -32,6 +43,7 @@ pub(super) struct ReadFilter<'a> {
     limit: Option<Arc<Grant>>,
     /// False if the token was revoked or replaced since it was presented. It may then have had another limit.
     is_current: bool,
+    asks_for_requests: bool,
 }
 
 /// Why something may not be read.
@@ -57,7 +69,30 @@ impl<'a> ReadFilter<'a> {
     pub(super) fn new(access: &'a Access, speaker: &'a Speaker, now: WallTime) -> Self {
         let book = access.book();
         let limit = speaker.name().and_then(|name| book.limited(name)).cloned();
-        Self { access, speaker, now, limit, is_current: speaker.is_current(&book) }
+        Self { access, speaker, now, limit, is_current: speaker.is_current(&book), asks_for_requests: false }
+    }
+
+    /// Sets whether the reader has asked for the contents of recorded requests.
+    pub(super) fn with_requests(self, asks_for_requests: bool) -> Self {
+        Self { asks_for_requests, ..self }
+    }
+
+    /// Takes the annex from a record, unless it is asked for and allowed.
+    fn withhold_request(&self, event: &mut Arc<Event>, is_asked_for: bool) {
+        let Some(lifetime) = Lifetime::of(event) else { return };
+        let is_allowed = || match self.speaker {
+            Speaker::Anyone => true,
+            Speaker::Nobody => false,
+            Speaker::Bearer(token) => {
+                let is_own = token.rights.services.iter().any(|glob| glob.matches(event.source.as_str()));
+                is_own || token.rights.administer || (token.rights.read && lifetime == Lifetime::Request)
+            }
+        };
+        if !(is_asked_for && is_allowed())
+            && let Some(withheld) = annex::withheld(event)
+        {
+            *event = Arc::new(withheld);
+        }
     }
 
     /// Fails for a token that is limited to event types. It guards operations that cannot be filtered by type.
@@ -106,6 +141,7 @@ impl<'a> ReadFilter<'a> {
     /// Removes the events that the reader may not see, and records that it has read the others.
     pub(super) fn show(&self, events: &mut Vec<Arc<Event>>) {
         events.retain(|event| self.shows(event));
+        events.iter_mut().for_each(|event| self.withhold_request(event, self.asks_for_requests));
         self.record(&self.reader(), events.iter());
     }
 
@@ -128,6 +164,7 @@ impl<'a> ReadFilter<'a> {
                 page.next = page.events.last().map(|event| event.position);
             }
         }
+        page.events.iter_mut().for_each(|event| self.withhold_request(event, self.asks_for_requests));
         let reader = self.reader();
         self.record(&reader, page.events.iter());
         if self.limit.is_some() || !query.types.is_empty() {
@@ -161,6 +198,8 @@ pub(super) struct FrameReader {
     service: Option<ServiceName>,
     /// The types that an instance reads for a view, without its service taking them.
     viewed: BTreeSet<EventType>,
+    /// Its `hello` has asked for the recorded requests of other services.
+    asks_for_requests: bool,
 }
 
 impl FrameReader {
@@ -203,7 +242,18 @@ impl FrameReader {
             return Judgement::End(denied.to_frame(None));
         }
         self.service.get_or_insert_with(|| hello.service.clone());
+        self.asks_for_requests = hello.capabilities.requests;
         subscription_refused(filter.access, bus, &hello.service, &hello.types).map_or(Judgement::Pass, Judgement::End)
+    }
+
+    /// Takes the annexes from the records in a frame. An instance gets those of its own service in every way of reading, since
+    /// it compares an event with what it has seen before to know the log.
+    pub(super) fn withhold_requests<'a>(&self, mut filter: impl FnMut() -> ReadFilter<'a>, frame: &mut FromBus) {
+        for event in frame.events_mut().iter_mut().filter(|event| Lifetime::of(event).is_some()) {
+            if self.service.as_ref().is_none_or(|service| service.as_str() != event.source.as_str()) {
+                filter().withhold_request(event, self.asks_for_requests);
+            }
+        }
     }
 
     /// Filters a page. If nothing is left, but the key has more events, the reader would not know where to continue.

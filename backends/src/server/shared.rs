@@ -99,10 +99,18 @@ pub(super) struct Shared {
     clock_watch: Mutex<ClockWatch>,
     /// One backup at a time: each takes as much of the disk as the store holds.
     pub(super) backups: Arc<Semaphore>,
+    pub(super) book: tokio::sync::Mutex<CachedBook>,
     inbox: mpsc::Sender<Arrival>,
     inbox_room: Arc<Semaphore>,
     conns: AtomicU64,
     sockets: FairWatch<usize>,
+}
+
+/// The declarations and forgettings, as far as a request has read them. So the next forgetting need not read the earlier ones.
+#[derive(Default)]
+pub(super) struct CachedBook {
+    pub(super) book: dacapo_core::personal::Book,
+    pub(super) last: Option<Arc<dacapo_core::Event>>,
 }
 
 /// The driver is gone: the server is ending.
@@ -147,6 +155,7 @@ impl Shared {
             backups: Arc::new(Semaphore::new(1)),
             inbox,
             inbox_room,
+            book: tokio::sync::Mutex::default(),
             conns: AtomicU64::new(1),
             sockets: FairWatch::new(0),
         }

@@ -115,10 +115,10 @@ impl Writer<'_> {
             let stored = dacapo_core::personal::stored(event);
             hash = chain::follow(&hash, &stored);
             self.append_event(&mut insert, &stored, *correlation, &hash)?;
-            super::personal::write(self.connection, event)?;
             super::timers::write(self.connection, event)?;
         }
         self.heads.write_rows(self.connection, commit)?;
+        super::personal::write(self.connection, &commit.events)?;
         correlation::add_count(self.connection, new_correlations)
     }
 

@@ -40,6 +40,11 @@ pub trait Files: fmt::Debug + Send + Sync {
     /// Overwrites the beginning of a file, and leaves the rest. Creates the file if there is none.
     fn overwrite(&self, path: &Path, content: &[u8]) -> io::Result<()>;
 
+    /// Adds to the end of a file that exists.
+    fn append(&self, path: &Path, content: &[u8]) -> io::Result<()> {
+        self.overwrite(path, &[&self.read(path)?.ok_or(ErrorKind::NotFound)?, content].concat())
+    }
+
     /// Makes durable what others have written to a file.
     fn sync(&self, path: &Path) -> io::Result<()>;
 
@@ -149,6 +154,12 @@ impl Files for SystemFiles {
 
     fn sync(&self, path: &Path) -> io::Result<()> {
         File::open(path)?.sync_data()
+    }
+
+    fn append(&self, path: &Path, content: &[u8]) -> io::Result<()> {
+        let mut file = fs::File::options().append(true).open(path)?;
+        io::Write::write_all(&mut file, content)?;
+        file.sync_data()
     }
 
     fn remove(&self, path: &Path) -> io::Result<()> {

@@ -11,7 +11,7 @@ use rusqlite::OpenFlags;
 use super::{Options, error, open, schema};
 
 /// The newest schema of this build.
-pub const SCHEMA: i32 = schema::TIMERS;
+pub const SCHEMA: i32 = schema::NEWEST;
 
 /// Copies a store into a new file with an older schema, on the same file system.
 ///

@@ -28,6 +28,7 @@
 //! | `reads` | look-ups, pages and queries |
 //! | `rows` | what a row holds, and its checksum |
 //! | `chain` | tamper evidence: each event's hash over itself and the one before |
+//! | `repeats` | takes back what a restore has repeated, before the lost events return |
 //! | `personal` | personal values: their tables, erasing them, their file beside a backup |
 //! | `verify` | checking a whole file |
 //!
@@ -57,6 +58,7 @@ mod page_one;
 mod personal;
 mod reads;
 mod recover;
+mod repeats;
 mod restore;
 mod revocations;
 mod rows;
@@ -78,8 +80,8 @@ use std::{
 };
 
 use dacapo_core::{
-    Key, Position, Term,
-    personal::AffectedKeys,
+    Event, Key, Position, Term,
+    personal::{AffectedKeys, Expiry},
     store::{
         BackedUp, Cleaning, Commit, Completion, Found, GoOn, LookUp, Page, Query, QueryPage, QuickLookUp, Read, Reader,
         Recovered, Store, StoreError,
@@ -187,6 +189,8 @@ struct Db {
     needs_recovery: Option<String>,
     /// The last attempt at cleaning did not finish.
     is_cleaning_due: bool,
+    /// `None` until this connection has written the list of forgotten persons.
+    list_end: Option<personal::cleaning::ListEnd>,
     /// The length of the write-ahead log. Only set on the connection that writes to a file.
     log: Option<Checkpointer>,
     /// The Bloom filter of ids. Only set on the connection that writes to a file.
@@ -209,6 +213,7 @@ impl Db {
             heads: Heads::default(),
             needs_recovery: None,
             is_cleaning_due: false,
+            list_end: None,
             log: None,
             ids: None,
             immutable: None,
@@ -380,7 +385,8 @@ impl Store for SqliteStore {
         if let Place::File { path, options: Options { vfs: None, .. } } = &self.place {
             open::sync_directory(path)?;
             let lost = self.db.lock().entries_lost(path)?;
-            if !lost.is_empty() {
+            // Lost events that are being brought back have those entries in their own places.
+            if !lost.is_empty() && crate::unfinished::RestoreMark::unfinished_restore(self)?.is_none() {
                 tracing::warn!(
                     "the store was set back, and lacks entries of its list of the forgotten; they are repeated"
                 );
@@ -404,9 +410,10 @@ impl Store for SqliteStore {
         let mut db = self.db.lock();
         db.commit(commit)?;
         let is_retry_due = db.is_cleaning_due && commit.sequence.is_multiple_of(CLEAN_RETRY_COMMITS);
-        // An event on this key may make the store forget personal values, which cleaning removes from the files.
-        let should_clean =
-            is_retry_due || commit.events.iter().any(|event| event.key.as_str() == dacapo_core::personal::KEY);
+        // These events may make the store erase values, which cleaning removes from the files.
+        let erases =
+            |event: &Arc<Event>| event.key.as_str() == dacapo_core::personal::KEY || Expiry::of(event).is_some();
+        let should_clean = is_retry_due || commit.events.iter().any(erases);
         drop(db);
         // The commit has succeeded, even if cleaning fails.
         if should_clean && let Err(error) = self.clean() {

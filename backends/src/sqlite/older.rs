@@ -126,7 +126,7 @@ fn a_store_of_a_later_schema_is_refused_and_left_as_it_is() {
     let path = scratch.join("bank.db");
     drop(SqliteStore::open(&path).expect("can be made"));
     let connection = Connection::open(&path).expect("is a file");
-    connection.pragma_update(None, "user_version", schema::TIMERS + 1).expect("can be set");
+    connection.pragma_update(None, "user_version", schema::NEWEST + 1).expect("can be set");
     drop(connection);
     let before = std::fs::read(&path).expect("can be read");
     for refused in [

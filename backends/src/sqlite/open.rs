@@ -20,7 +20,8 @@ use super::{
     Db, Options, Synchronous, error,
     files::{self, directory_of},
     page_one::MAGIC,
-    schema::{self, APPLICATION_ID, PERSONAL, TIMERS, VERSION},
+    personal::{self, backup::RestoreOptions},
+    schema::{self, APPLICATION_ID, NEWEST, PERSONAL, VERSION},
     unwritable::ImmutableStore,
     wal::{
         checkpoint,
@@ -81,7 +82,7 @@ fn open_writer(path: &Path, options: &Options, spare: &Spare, allow_backup: bool
         refuse_newer(path, version)?;
         // Only from this schema on can a file have personal values, which a backup keeps in a file of their own.
         if version >= PERSONAL && !allow_backup {
-            super::personal::backup::check_has_values(&connection, path)?;
+            personal::backup::check_has_values(&connection, path)?;
         }
     }
     set_up_writer(&connection, options)?;
@@ -90,6 +91,10 @@ fn open_writer(path: &Path, options: &Options, spare: &Spare, allow_backup: bool
         exclusive.end()?;
     }
     schema::migrate(&connection)?;
+    if !allow_backup && is_system_fs {
+        // A backup that lacks only its annexes becomes a store.
+        personal::backup::move_values_in(&connection, path, &RestoreOptions::default())?;
+    }
     if matches!(kind, FileKind::Fresh) && is_system_fs {
         sync_directory(path)?;
     }
@@ -135,6 +140,9 @@ fn open_existing_reader(path: &Path, options: &Options) -> Result<(Connection, O
         )),
         FileKind::Store { version } => {
             refuse_newer(path, version)?;
+            if options.vfs.is_none() {
+                personal::backup::read_annexes_beside(&connection, path)?;
+            }
             Ok((check_last_event(connection, &Options { check_kib_max: 0, ..options.clone() })?, immutable))
         }
     }
@@ -303,13 +311,13 @@ fn kind_of(connection: &Connection, path: &Path) -> Result<FileKind, StoreError>
     }
 }
 
-/// `TIMERS` is the newest schema. Opening upgrades a file only to `VERSION`; it gets later ones when it needs them.
+/// Opening upgrades a file only to `VERSION`; it gets later ones when it needs them.
 fn refuse_newer(path: &Path, version: i32) -> Result<(), StoreError> {
-    if version <= TIMERS {
+    if version <= NEWEST {
         return Ok(());
     }
     not_a_store(format!(
-        "{} was written by a newer Dacapo (schema {version}, this one knows up to {TIMERS}); \
+        "{} was written by a newer Dacapo (schema {version}, this one knows up to {NEWEST}); \
          open it with that version, or a later one",
         path.display()
     ))

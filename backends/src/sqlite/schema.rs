@@ -163,9 +163,15 @@ pub(super) const CHAIN: i32 = 3;
 /// Afterwards they must not, since they would show hashes instead of values.
 pub(super) const PERSONAL: i32 = VERSION + 1;
 
-/// The newest version, which a file gets in the commit of its first timer, since older releases would never fire that.
+/// The version that a file gets in the commit of its first timer, since older releases would never fire that.
 /// Such a file may lack the tables of personal values.
 pub(super) const TIMERS: i32 = PERSONAL + 1;
+
+/// The version that a file gets in the commit of its first annex. Such a file may lack the table of timers.
+pub(super) const ANNEXES: i32 = TIMERS + 1;
+
+/// The newest version that this release knows.
+pub(super) const NEWEST: i32 = ANNEXES;
 
 /// The schema that every file is brought to when it is opened.
 pub(super) const VERSION: i32 = MIGRATIONS.len() as i32;

@@ -4,6 +4,7 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use dacapo_core::{
     Event,
+    recorded::ExpiredRepeat,
     trace::{Record, What},
 };
 use dacapo_properties::{Kinds, Property, Verdict};
@@ -194,7 +195,9 @@ impl Property for AnswersAgreeWithLog {
                 Ok(())
             }
             What::OperationAnswered { operation, status, body, .. } => {
-                self.judge_response(*operation, *status, body, record.step)
+                // A repeat that comes too late is told what became of its first attempt.
+                let status = ExpiredRepeat::read(*status, body).map_or(*status, |repeat| repeat.first_status);
+                self.judge_response(*operation, status, body, record.step)
             }
             What::CommitDurable { .. } => durable_commit(record).map_or(Ok(()), |commit| {
                 commit.events.iter().try_for_each(|event| self.judge_effect(event, record.step))

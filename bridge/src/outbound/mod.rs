@@ -69,6 +69,7 @@ pub fn send_out(
 
     let mut hello = bridge.bus.hello(service, instance.name.clone(), selection.types());
     hello.capabilities.early = true;
+    hello.capabilities.requests = selection.has_personal_values;
     let mut link = Link::new(bridge.bus.connectors.clone());
     let (privacy, log_start, lanes, restore, partitions) = Default::default();
     let mut outbound = Outbound {

@@ -19,7 +19,7 @@ use crate::{
 #[derive(Debug)]
 pub struct Selection {
     types: Option<Vec<EventType>>,
-    has_personal_values: bool,
+    pub(super) has_personal_values: bool,
 }
 
 impl Selection {

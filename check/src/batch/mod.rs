@@ -8,10 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use dacapo_backends::clock::SystemClock;
 use dacapo_core::{
-    Event, EventId, Position, Timestamp, WallTime,
-    digest::{checksum, digest_of},
-    hooks::Clock as _,
-    unordered::Unordered,
+    Event, EventId, Position, Timestamp, WallTime, digest::digest_of, hooks::Clock as _, unordered::Unordered,
 };
 use dacapo_picture::words::clipped;
 use dacapo_service::invariants::{
@@ -97,7 +94,7 @@ impl<'a> Batch<'a> {
             self.observe(evaluator, event)?;
         }
         if let Some(last) = events.last() {
-            self.head.checksum = checksum(last.as_ref());
+            self.head.checksum = crate::cache::checksum(last.as_ref());
         }
         Ok(())
     }

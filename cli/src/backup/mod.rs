@@ -53,7 +53,7 @@ pub(crate) fn run(terminal: &Terminal, arguments: &BackupArguments) -> anyhow::R
         terminal.object("personal_values", &serde_json::json!({ "path": values }));
         let shown = values.display();
         terminal.line(format_args!(
-            "{} {shown}: the personal values; keep it briefly, `forget` does not reach it",
+            "{} {shown}: personal values and recorded requests; keep it briefly, since nothing in it is forgotten or expires",
             strong("values")
         ));
     }

@@ -81,6 +81,7 @@ pub(crate) fn run(terminal: &Terminal, arguments: &CheckArguments) -> anyhow::Re
         None => None,
     };
     let report = check.checker.report(now).map_err(cli_error)?;
+    crate::past::reach::print(terminal, check.checker.expiry().map_err(cli_error)?);
     terminal.object("checked", &report);
     terminal.line(&report);
     if report.rows.iter().any(|row| row.stuck > 0) && !terminal.is_json() {

@@ -104,7 +104,12 @@ impl DemoBus {
         }
         let address = listener.local_addr()?;
         let (trigger, shutdown) = Trigger::new();
-        let config = ServerConfig { limits: settings.limits, hosts: Some(settings.hosts), ..ServerConfig::default() };
+        let config = ServerConfig {
+            limits: settings.limits,
+            retention: Some(settings.retention),
+            hosts: Some(settings.hosts),
+            ..ServerConfig::default()
+        };
         let task = tokio::task::spawn_local(production::serve(server::tcp(listener), store, config, shutdown, None));
         let mut bus = Self {
             urls: format!("http://{address}"),

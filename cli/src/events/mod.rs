@@ -9,7 +9,7 @@ mod source;
 
 use std::{collections::BTreeSet, fmt::Write as _, sync::Arc, time::Duration};
 
-use dacapo_core::{Event, EventId, Position, store::Query};
+use dacapo_core::{Event, EventId, Position, WallTime, store::Query};
 use dacapo_picture::calendar;
 use dacapo_reporting::{
     filter::{EventOutcomes, Filter},
@@ -42,7 +42,7 @@ pub(crate) fn run(terminal: &Terminal, arguments: &EventsArguments) -> anyhow::R
 }
 
 async fn show(terminal: &Terminal, arguments: &EventsArguments, filter: Filter) -> anyhow::Result<Exit> {
-    let mut source = Source::open(arguments)?;
+    let mut source = Source::open(arguments, terminal.is_json())?;
     let filter = source.resolve_filter(filter).await?;
     if let Some(beyond) = source.beyond_end(&filter).await? {
         return Err(Usage::error(beyond.to_string()));
@@ -123,13 +123,13 @@ async fn stream(
             (None, Some(interrupt)) => {
                 query.cursor = query.cursor.max(Some(page.read_at));
                 // Remember the last event, to detect whether the log is replaced during the pause.
-                let last = event_at(source, page.read_at).await?;
+                let last = identity_at(source, page.read_at).await?;
                 tokio::select! {
                     biased;
                     () = interrupt.wait() => return Ok(shown),
                     () = tokio::time::sleep(POLL_INTERVAL) => {}
                 }
-                if event_at(source, page.read_at).await? != last {
+                if identity_at(source, page.read_at).await? != last {
                     terminal.note(REPLACED);
                     query.cursor = Some(Position::ZERO);
                 }
@@ -138,11 +138,11 @@ async fn stream(
     }
 }
 
-/// The event at a position; none if the log ends before it.
-async fn event_at(source: &mut Source, position: Position) -> anyhow::Result<Option<Arc<Event>>> {
+/// The id and the time of the event at a position; none if the log ends before it. Its data may be erased at any time.
+async fn identity_at(source: &mut Source, position: Position) -> anyhow::Result<Option<(EventId, WallTime)>> {
     let Some(before) = position.0.checked_sub(1) else { return Ok(None) };
     let query = Query { cursor: Some(Position(before)), limit: 1, ..Query::default() };
-    Ok(source.read_page(&query).await?.events.pop())
+    Ok(source.read_page(&query).await?.events.pop().map(|event| (event.id.clone(), event.time)))
 }
 
 /// Prints a bus's events after the query's cursor, until Ctrl-C. If its log is replaced, all of the new one is printed.

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use anyhow::Context as _;
-use dacapo_core::{Event, Position, store::Query};
+use dacapo_core::{Event, Position, personal::annex, store::Query};
 use dacapo_picture::run::Run;
 use dacapo_reporting::{
     filter::{EventOutcomes, Filter},
@@ -28,16 +28,19 @@ pub(crate) struct EventPage {
 /// Where events are read from.
 pub(crate) enum Source {
     /// A store, on a read-only connection. For a recorded run, its trace supplies what the store lacks.
-    Store(Box<Log>),
+    Store { log: Box<Log>, shows_requests: bool },
     /// A running bus.
     Bus(Client),
 }
 
 impl Source {
     /// The source that the command line names.
-    pub(crate) fn open(arguments: &EventsArguments) -> anyhow::Result<Self> {
+    pub(crate) fn open(arguments: &EventsArguments, is_json: bool) -> anyhow::Result<Self> {
+        // A tree names each request, and has no data.
+        let shows_requests = arguments.requests || (arguments.tree && !is_json);
         if let Some(url) = &arguments.bus {
-            return Ok(Self::Bus(arguments.client.bus(url)?));
+            let bus = arguments.client.bus(url)?;
+            return Ok(Self::Bus(if shows_requests { bus.with_requests() } else { bus }));
         }
         let path = arguments.db.as_deref().context("clap demands --db or --bus")?;
         let log = if Run::is_at(path) {
@@ -46,13 +49,13 @@ impl Source {
             Log::open(path)
         };
         let log = log.map_err(store::cli_error)?;
-        Ok(Self::Store(Box::new(log)))
+        Ok(Self::Store { log: Box::new(log), shows_requests })
     }
 
     /// Resolves the filter's times. Fails if this source cannot answer what the filter asks for.
     pub(crate) async fn resolve_filter(&mut self, mut filter: Filter) -> anyhow::Result<Filter> {
         match self {
-            Self::Store(log) => return log.ready(&filter).map_err(|error| Usage::error(error.to_string())),
+            Self::Store { log, .. } => return log.ready(&filter).map_err(|error| Usage::error(error.to_string())),
             Self::Bus(_) if filter.needs_outcomes() => {
                 return Err(Usage::error(
                     "status: and service: do not work with --bus, since a bus does not report how services processed an event; \
@@ -72,7 +75,7 @@ impl Source {
     pub(crate) async fn beyond_end(&mut self, filter: &Filter) -> anyhow::Result<Option<BeyondEnd>> {
         let (after, _) = filter.between();
         let bus = match self {
-            Self::Store(log) => return log.beyond_end(filter).map_err(store::cli_error),
+            Self::Store { log, .. } => return log.beyond_end(filter).map_err(store::cli_error),
             Self::Bus(_) if after == Position::ZERO => return Ok(None),
             Self::Bus(bus) => bus,
         };
@@ -95,7 +98,7 @@ impl Source {
     pub(crate) async fn read_matching(&mut self, query: &Query, filter: &Filter) -> anyhow::Result<EventPage> {
         let mut page = self.read_page(query).await?;
         match self {
-            Self::Store(log) => page.events = log.wanted(filter, page.events)?,
+            Self::Store { log, .. } => page.events = log.wanted(filter, page.events)?,
             Self::Bus(_) => page.events.retain(|event| filter.matches(event, &EventOutcomes::default())),
         }
         Ok(page)
@@ -104,8 +107,13 @@ impl Source {
     /// Reads one page, unfiltered.
     pub(crate) async fn read_page(&mut self, query: &Query) -> anyhow::Result<EventPage> {
         match self {
-            Self::Store(log) => {
-                let page = log.ask(query).map_err(store::cli_error)?;
+            Self::Store { log, shows_requests } => {
+                let mut page = log.reader().query(query).map_err(store::cli_error)?;
+                if !*shows_requests && query.key.is_none() && query.id.is_none() {
+                    for event in &mut page.events {
+                        *event = annex::withheld(event).map_or_else(|| Arc::clone(event), Arc::new);
+                    }
+                }
                 Ok(EventPage { events: page.events, next: page.next, read_at: page.read_at })
             }
             Self::Bus(bus) => {

@@ -1,5 +1,6 @@
 //! Runs current code on a recorded log: `dacapo state`, `dacapo rehearse`, `sim --from` and `view --services`.
 
+pub(crate) mod reach;
 pub(crate) mod recorded;
 pub(crate) mod rehearse;
 pub(crate) mod state;

@@ -51,7 +51,9 @@ impl FromArguments {
     pub(crate) fn applied_to(&self, terminal: &Terminal, subject: Subject) -> anyhow::Result<Subject> {
         let Some(store) = &self.from else { return Ok(subject) };
         let wanted = Wanted { at: self.at.clone(), requests: self.requests as usize, personal: self.with_personal };
-        let excerpt = Excerpt::of(open(store)?.reader(), &*base_scenario(&subject)?, &wanted).map_err(cli_error)?;
+        let mut log = open(store)?;
+        super::reach::print_of(terminal, log.reader())?;
+        let excerpt = Excerpt::of(log.reader(), &*base_scenario(&subject)?, &wanted).map_err(cli_error)?;
         let text = serde_json::to_string(&excerpt)?;
         let file = format!("{EXCERPTS_DIRECTORY}/{:016x}.json", digest_of(0, &text));
         // The file is replaced atomically, because another campaign may be reading the same excerpt.
@@ -67,7 +69,9 @@ impl FromArguments {
         let requests = count(requests as u64, "recorded request", "recorded requests");
         terminal.sentence(format_args!("runs begin at position {position} of the log, and send {requests}"));
         if passed_over > 0 {
-            terminal.sentence(format_args!("{passed_over} more cannot be sent: no route, not on record, or forgotten"));
+            terminal.sentence(format_args!(
+                "{passed_over} more cannot be sent: no route, not on record, expired or forgotten"
+            ));
         }
         Ok(Subject::Recorded { excerpt: file.into(), of: Box::new(subject) })
     }

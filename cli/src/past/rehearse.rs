@@ -42,6 +42,7 @@ pub(crate) fn run(terminal: &Terminal, arguments: &RehearseArguments) -> anyhow:
     }
     let after = arguments.since.position(log.reader(), None).map_err(cli_error)?;
     let report = code.rehearse(log.reader(), after, &accepted).map_err(cli_error)?;
+    super::reach::print_of(terminal, log.reader())?;
     print_report(terminal, &report);
     if let Some(file) = arguments.accept.as_deref().filter(|file| !file.exists() && report.different > 0) {
         write_accept_file(&report, file)?;

@@ -25,11 +25,11 @@ impl IgnoreFile {
 
 /// Caches the parsed `.gitignore` of each folder.
 #[derive(Default)]
-pub(super) struct GitIgnoreFiles(BTreeMap<PathBuf, Gitignore>);
+pub(crate) struct GitIgnoreFiles(BTreeMap<PathBuf, Gitignore>);
 
 impl GitIgnoreFiles {
     /// Whether the `.gitignore` of any folder above `path` excludes it.
-    pub(super) fn has(&mut self, path: &Path) -> bool {
+    pub(crate) fn has(&mut self, path: &Path) -> bool {
         let path = std::path::absolute(path).unwrap_or_default();
         let is_folder = path.is_dir();
         path.ancestors().skip(1).any(|folder| {

@@ -7,7 +7,7 @@ mod flags;
 mod folds;
 #[cfg(target_os = "linux")]
 mod hosted;
-mod ignore_file;
+pub(crate) mod ignore_file;
 #[cfg(target_os = "linux")]
 mod images;
 #[cfg(target_os = "linux")]

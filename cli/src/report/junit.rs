@@ -17,6 +17,7 @@ use super::{Entry, Level, Outcome, Report, campaign::Property, text::Form};
 use crate::{
     exit::{Exit, Usage},
     repository,
+    secrets::masked,
 };
 
 /// The test case for everything that is not a property: errors, and whether enough was tested.
@@ -205,10 +206,10 @@ fn document(suite: &str, wall_s: f64, cases: &Cases) -> String {
         let _ = match flaw {
             None => writeln!(xml, "/>"),
             Some(Flaw { element: NOTE, message, .. }) => {
-                writeln!(xml, ">\n      <{NOTE}>{}</{NOTE}>\n    </testcase>", escaped(message))
+                writeln!(xml, ">\n      <{NOTE}>{}</{NOTE}>\n    </testcase>", escaped(&masked(message)))
             }
             Some(Flaw { element, message, text, .. }) => {
-                let (message, text) = (escaped(message), escaped(text));
+                let (message, text) = (escaped(&masked(message)), escaped(&masked(text)));
                 writeln!(xml, ">\n      <{element} message=\"{message}\">{text}</{element}>\n    </testcase>")
             }
         };

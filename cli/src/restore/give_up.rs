@@ -38,7 +38,7 @@ pub(super) fn run(terminal: &Terminal, db: &Path) -> anyhow::Result<Exit> {
             give_up_lost_events(db).map_err(cli_error)?;
             terminal.line(format_args!("gave up bringing lost events back to {shown}; a bus may start on it"));
             terminal.aside(
-                "warning: cancelled timers may fire, calls may be repeated, and forgotten values may be back; see \
+                "warning: cancelled timers may fire, calls may be repeated, and forgotten values and revoked tokens may be back; see \
                  docs/guides/backups.md",
             );
         }

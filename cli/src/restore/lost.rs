@@ -9,7 +9,7 @@ use std::{
 };
 
 use dacapo_backends::{
-    SqliteStore,
+    SqliteReader, SqliteStore,
     cluster::Blocking,
     copy::Source,
     location,
@@ -73,9 +73,34 @@ pub(super) fn run(terminal: &Terminal, arguments: &RestoreArguments, from: &Path
     if crate::wrong_store::is_missing(db) {
         return Err(Usage::error(format!("there is no store {}; restore the backup first", location::shown(db))));
     }
-    let mut store = SqliteStore::open_with(db, Options { alone: true, ..Options::default() }).map_err(cli_error)?;
+    let open = || SqliteStore::open_with(db, Options { alone: true, ..Options::default() }).map_err(cli_error);
+    if !arguments.redeliver && is_store(from) && !location::is_address(from) {
+        // A former store that cannot be read is reported below.
+        if let Ok(mut former) = SqliteReader::open_read_only(from) {
+            open()?.take_back_repeats(&mut former).map_err(|error| cli_error(unreadable(from, error)))?;
+        }
+    }
+    let mut store = open()?;
     let recovered = store.recover().map_err(cli_error)?;
     with_mark(terminal, arguments, from, &mut store, &recovered).map_err(cli_error)
+}
+
+/// Applies the lists of forgotten persons to a database that was restored with its own tools, if there is nothing to bring back.
+pub(super) fn only_forget(terminal: &Terminal, arguments: &RestoreArguments) -> anyhow::Result<Exit> {
+    let Some(address) = location::address(&arguments.db).map_err(cli_error)? else {
+        return Err(Usage::error("no backup is named; give the file that is to be restored"));
+    };
+    let listed = read_lists(arguments).map_err(cli_error)?;
+    let mut store = Blocking::open(async move { Postgres::open_existing(&address).await }).map_err(cli_error)?;
+    store.recover_as_restored().map_err(cli_error)?;
+    forget_again(terminal, &mut store, listed).and_then(|()| store.show()).map_err(cli_error)?;
+    terminal.line("the log counts as restored, and has all entries of the list");
+    Ok(Exit::Passed)
+}
+
+fn read_lists(arguments: &RestoreArguments) -> Result<Vec<list::Entry>, StoreError> {
+    let lists: Result<Vec<_>, _> = arguments.forgotten.iter().map(|path| list::read_file(path)).collect();
+    Ok(lists?.concat())
 }
 
 /// Checks that the source can be read. A pipe is not checked, since it can be read only once.
@@ -126,10 +151,7 @@ fn bring_back(
     store: &mut dyn Store,
     recovered: &Recovered,
 ) -> Result<Exit, StoreError> {
-    let mut listed = Vec::new();
-    for path in &arguments.forgotten {
-        listed.extend(list::read_file(path)?);
-    }
+    let listed = read_lists(arguments)?;
     // `from` is either the former store or an export, for which `source` is `None`.
     let mut source =
         if is_store(from) { Some(open_former(from).map_err(|error| unreadable(from, error))?) } else { None };

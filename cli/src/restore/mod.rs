@@ -53,7 +53,7 @@ const OLD_KEYS_WARNING: &str = "if Dacapo 0.4.0 or before has made a call that t
 #[expect(clippy::struct_excessive_bools, reason = "each is a flag")]
 pub(crate) struct RestoreArguments {
     /// A file made by `dacapo backup`; it is not changed
-    #[arg(value_name = "BACKUP", required_unless_present_any = ["lost", "give_up"])]
+    #[arg(value_name = "BACKUP", required_unless_present_any = ["lost", "give_up", "forgotten"])]
     backup: Option<PathBuf>,
     /// The store to replace or create; with --lost the restored one, also a postgres:// address. No bus may be using it
     #[arg(long, value_name = "FILE")]
@@ -78,7 +78,7 @@ pub(crate) struct RestoreArguments {
     /// Restore without the file of personal values: all of them are forgotten
     #[arg(long, conflicts_with = "personal")]
     without_personal: bool,
-    /// A list of forgotten persons, in addition to the one beside the store; repeatable
+    /// A list of forgotten persons, in addition to the one beside the store; repeatable. Alone, it is applied to a restored database
     #[arg(long, value_name = "FILE")]
     forgotten: Vec<PathBuf>,
     /// Restore without a list of forgotten persons: values that were forgotten after the backup come back
@@ -116,7 +116,7 @@ pub(crate) fn run(terminal: &Terminal, arguments: &RestoreArguments) -> anyhow::
         (Some(backup), _) => restore_backup(terminal, arguments, backup),
         (None, Some(from)) => lost::run(terminal, arguments, from),
         (None, None) if arguments.give_up => give_up::run(terminal, &arguments.db),
-        (None, None) => unreachable!("the command line demands one of them"),
+        (None, None) => lost::only_forget(terminal, arguments),
     }
 }
 

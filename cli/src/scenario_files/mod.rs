@@ -10,7 +10,7 @@ use std::{
 use dacapo_core::digest::digest_of;
 
 pub(crate) use self::layout::Layout;
-use crate::subject::Subject;
+use crate::{inputs::is_env_file, programs::ignore_file::GitIgnoreFiles, subject::Subject};
 
 /// The file that explains how to run a copy. It also marks its folder as a copy.
 pub(crate) const HOW: &str = "how-to-repeat.txt";
@@ -124,9 +124,10 @@ pub(crate) fn copy(subject: &Subject, directory: &Path) -> io::Result<SubjectCop
         paths.dedup();
         left = nearby.others;
     }
-    let mut layout = Layout::default();
+    let (mut layout, mut gitignores) = (Layout::default(), GitIgnoreFiles::default());
     for (file, copy) in paths {
-        let Some(path) = copy else {
+        // Variables that git is told to ignore may be real credentials.
+        let Some(path) = copy.filter(|_| !(is_env_file(&file) && gitignores.has(&file))) else {
             needed.push(file);
             continue;
         };

@@ -64,6 +64,7 @@ pub(super) const KEYS: &[Key] = &[
     Key { name: "tls_cert", kind: Kind::Text(None) },
     Key { name: "tls_key", kind: Kind::Text(None) },
     Key { name: "insecure_plain_text", kind: Kind::Flag },
+    Key { name: "keep_requests", kind: Kind::Text(Some("30d")) },
     Key { name: "otlp", kind: Kind::Text(None) },
     Key { name: "cors", kind: Kind::Texts },
     Key { name: "hosts", kind: Kind::Texts },

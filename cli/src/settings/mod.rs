@@ -20,7 +20,7 @@ use std::{
 use anyhow::Context as _;
 use clap::Args;
 use dacapo_backends::server::OldClients;
-use dacapo_core::Limits;
+use dacapo_core::{Limits, duration, personal::Retention};
 use serde::Serialize;
 use toml::{Table, Value};
 
@@ -67,6 +67,10 @@ pub(crate) struct SettingArguments {
     /// Listen at a public address without TLS, because a proxy in front of the bus does it
     #[arg(long)]
     pub(crate) insecure_plain_text: bool,
+    /// How long the contents of recorded requests are kept, such as `7d`, or `forever`; with a secret, a day at most
+    /// [default: 30d]
+    #[arg(long, value_name = "TIME")]
+    pub(crate) keep_requests: Option<String>,
     /// Send the spans of sampled traces to this OpenTelemetry collector (OTLP over HTTP), such as
     /// `http://127.0.0.1:4318`
     #[arg(long, value_name = "URL")]
@@ -143,6 +147,8 @@ pub(crate) struct Settings {
     pub(crate) tls: Option<(PathBuf, PathBuf)>,
     /// Whether to listen at a public address without TLS.
     pub(crate) insecure_plain_text: bool,
+    /// How long recorded requests are kept.
+    pub(crate) retention: Retention,
     /// The OpenTelemetry collector.
     pub(crate) otlp: Option<String>,
     /// Origins whose web pages may call the bus.
@@ -200,6 +206,14 @@ fn check_variables(variables: impl Iterator<Item = (OsString, OsString)>) -> any
         }
     }
     Ok(())
+}
+
+/// Reads the value of `keep_requests`. With less than a second, even a prompt retry would get no response.
+fn retention(text: &str) -> Result<Retention, String> {
+    match duration::parse(text).filter(|kept| kept.as_secs() > 0) {
+        None if text != "forever" => Err(format!("{text:?} is no time of a second or more; write 30d, 12h or forever")),
+        requests => Ok(Retention { requests }),
+    }
 }
 
 /// Converts a path or a variable's value to UTF-8. A lossy conversion would name another file, so this fails instead.
@@ -317,6 +331,7 @@ impl RawSettings {
             ("listen", listen.map(|at| at.to_string())),
             ("tls_cert", path(tls_cert, "--tls-cert")?),
             ("tls_key", path(tls_key, "--tls-key")?),
+            ("keep_requests", arguments.keep_requests.clone()),
             ("otlp", otlp.clone()),
         ];
         for (name, text) in texts {
@@ -374,6 +389,8 @@ impl RawSettings {
             let origin = self.by_name.get("listen").map_or(&Origin::Default, |setting| &setting.origin);
             Usage::error(format!("{origin}: listen = {why}"))
         })?;
+        let retention = retention(text("keep_requests").unwrap_or_default())
+            .map_err(|why| Usage::error(format!("{}: keep_requests = {why}", self.by_name["keep_requests"].origin)))?;
         let tls = match (text("tls_cert"), text("tls_key")) {
             (Some(cert), Some(key)) => Some((cert.into(), key.into())),
             (None, None) => None,
@@ -420,6 +437,7 @@ impl RawSettings {
             auth,
             tls,
             insecure_plain_text,
+            retention,
             otlp,
             cors,
             hosts,

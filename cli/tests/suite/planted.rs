@@ -99,6 +99,8 @@ const IN_SCENARIOS: &[(Bug, &str, &str)] = &[
     (Bug::UntriedRecordOutlivesTerm, "renewals", "untried_calls_are_known"),
     (Bug::ForgettingOmitsKey, "bank", "forgetting_is_obeyed"),
     (Bug::EarlierForgettingMissed, "bank", "forgetting_is_obeyed"),
+    (Bug::RequestExpiresEarly, "bank", "requests_expire"),
+    (Bug::ExpiredRequestSucceeds, "bank", "requests_expire"),
     (Bug::OwnedLanesFirst, "subscriptions", "delivery_is_fair"),
     (Bug::LanesReadAhead, "subscriptions", "delivery_is_fair"),
     (Bug::TimerOutlivesCancel, "subscriptions", "timers_fire_once"),

@@ -26,6 +26,7 @@ pub use crate::glob::Glob;
 pub use book::{AccessToken, BY_RESTORE, TokenBook, granted, is_repeated_revocation, made, revoked, token_key};
 pub use grant::Grant;
 pub use rights::{PublishRight, RightError, Rights};
-pub(crate) use secret::hex;
+#[doc(hidden)]
+pub use secret::hex;
 pub use secret::{Secret, SecretError, SecretHash};
 pub use speaker::{Denied, Judgement, Speaker};

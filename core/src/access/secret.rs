@@ -89,7 +89,8 @@ impl From<SecretHash> for String {
     }
 }
 
-pub(crate) fn hex(bytes: &[u8]) -> String {
+/// The bytes as hexadecimal digits.
+pub fn hex(bytes: &[u8]) -> String {
     const DIGITS: &[u8; 16] = b"0123456789abcdef";
     let digits = bytes.iter().flat_map(|byte| [byte >> 4, byte & 0xF]);
     digits.map(|digit| char::from(DIGITS[usize::from(digit)])).collect()

@@ -8,6 +8,7 @@ use super::{
     admin::error,
     batch::{Facts, Origin, Outcome},
     judge::Message,
+    key_timers::NO_CONN,
 };
 use crate::{
     attributes::Attributes,
@@ -61,7 +62,9 @@ impl Bus {
             }
             Outcome::Refused(_, message) => error(ErrorCode::LimitReached, message, "use another name"),
         };
-        self.respond(conn, answer);
+        if conn != NO_CONN {
+            self.respond(conn, answer);
+        }
     }
 }
 

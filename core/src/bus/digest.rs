@@ -69,6 +69,7 @@ impl Bus {
             inbox,
             reservations,
             personal,
+            expiring: _, // No search has it.
             key_timers,
             conns,
             throttled,

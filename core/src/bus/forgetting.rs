@@ -95,7 +95,8 @@ impl Bus {
         self.group_commit.commit.lanes.push(LaneChange::Put(record));
     }
 
-    /// Moves the personal fields out of an accepted batch. `handled` is the event whose handling produced it, if any.
+    /// Moves the personal fields and a record's contents out of an accepted batch.
+    /// `handled` is the event whose handling produced it, if any.
     pub(super) fn separate_personal<'a>(
         &mut self,
         batch: impl Iterator<Item = &'a mut Arc<Event>>,
@@ -103,12 +104,10 @@ impl Bus {
         facts: &Facts,
     ) {
         let book = &self.personal.book;
-        if book.is_empty() {
-            return;
-        }
         // The persons are among the keys that the batch writes or has read.
         let has_values = |key: &Key| self.head_of(key, facts).by_type.iter().any(|(it, _)| book.declares(it));
-        let persons = facts.heads.keys().filter(|key| book.is_person(key) || has_values(key)).cloned().collect();
+        let is_of_person = |key: &&Key| !book.is_empty() && (book.is_person(key) || has_values(key));
+        let persons = facts.heads.keys().filter(is_of_person).cloned().collect();
         book.separate(batch, persons, handled, &mut self.personal.salts);
     }
 
@@ -138,14 +137,17 @@ impl Bus {
         personal::is_repeated(self.personal.book.hidden(known).as_ref().unwrap_or(known), &sent.data)
     }
 
-    /// Removes forgotten values from a frame.
+    /// Removes forgotten values and expired requests from a frame.
     pub(super) fn without_forgotten(&self, mut frame: FromBus) -> FromBus {
-        let book = &self.personal.book;
-        match &mut frame {
-            _ if book.last_forgetting().is_none() => {}
-            FromBus::Deliver(deliver) => _ = hide_forgotten(book, &mut deliver.event),
-            FromBus::Events(page) => page.events.iter_mut().for_each(|event| _ = hide_forgotten(book, event)),
-            _ => {}
+        let (book, expiry) = (&self.personal.book, self.latest_expiry());
+        if book.last_forgetting().is_none() && expiry.is_none() {
+            return frame;
+        }
+        for event in frame.events_mut() {
+            hide_forgotten(book, event);
+            if let Some(expired) = expiry.and_then(|expiry| expiry.applied_to(event)) {
+                *event = Arc::new(expired);
+            }
         }
         frame
     }

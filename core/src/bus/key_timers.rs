@@ -31,8 +31,8 @@ use crate::{
     timer::{self, CancelTimer, Change, NextTimers, SetTimer, TimerId},
 };
 
-/// The connection that stands as the sender of a timer's event, which gets no response.
-const NO_CONN: ConnId = ConnId(u64::MAX);
+/// The connection that stands as the sender of an event that the bus writes unasked. It gets no response.
+pub(super) const NO_CONN: ConnId = ConnId(u64::MAX);
 
 #[derive(Debug, Clone, Default)]
 pub(super) struct KeyTimers {

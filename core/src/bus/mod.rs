@@ -24,7 +24,7 @@
 //!   `reservations` ends a run of conflicts.
 //! * Calls: `calls` pauses them and gives them up, `call_history` tells couriers how long one has waited, `untried_calls`
 //!   and `attempts` tell the next bus which were tried, and `paired_calls`, `reruns` and `replays` find calls that repeat others.
-//! * `key_timers` fires timers, and `knowledge` caches a bounded part of the store.
+//! * `key_timers` fires timers, `expiring` lets recorded requests expire, and `knowledge` caches a bounded part of the store.
 
 mod admin;
 mod answers;
@@ -38,6 +38,7 @@ mod deliver;
 mod digest;
 mod early;
 mod existing;
+mod expiring;
 mod feed;
 mod folds;
 mod forgetting;
@@ -151,6 +152,8 @@ pub struct Bus {
     inbox: Inbox,
     reservations: reservations::Reservations,
     personal: forgetting::Personal,
+    /// `None` if recorded requests never expire.
+    expiring: Option<expiring::Expiring>,
     key_timers: KeyTimers,
     conns: BTreeMap<ConnId, Conn>,
     /// Connections whose publishes are throttled until `resume`.
@@ -205,6 +208,7 @@ impl Bus {
             inbox: Inbox::default(),
             reservations: reservations::Reservations::default(),
             personal: forgetting::Personal::default(),
+            expiring: None,
             key_timers: KeyTimers::new(recovered.has_timers),
             conns: BTreeMap::new(),
             throttled: BTreeSet::new(),
@@ -284,7 +288,7 @@ impl Bus {
 
     /// When [`Input::Timeout`] is due; none if the bus waits for nothing.
     pub fn poll_timeout(&self) -> Option<Timestamp> {
-        let times = [self.timers.next(), self.commit_waits_until(), self.next_round_at()];
+        let times = [self.timers.next(), self.commit_waits_until(), self.next_round_at(), self.next_expiry_at()];
         if self.stopped { None } else { times.into_iter().flatten().min() }
     }
 
@@ -370,6 +374,7 @@ impl Bus {
             }
         }
         self.begin_round_if_due();
+        self.begin_expiry_if_due();
         self.begin_look_up();
         let oldest_in_use = self.reads.values().map(|read| read.sequence).chain(self.inbox.oldest_sequence()).min();
         let floor = oldest_in_use.unwrap_or(self.knowledge.durable_sequence);
@@ -420,6 +425,7 @@ impl Bus {
         self.outbox = outbox;
         if !commit.events.is_empty() {
             self.key_timers.on_committed(&commit);
+            self.note_expiry(&commit);
             self.feed_commit(&commit, &before, durable_before);
             self.stream_commit(&commit, durable_before);
         }
@@ -463,6 +469,10 @@ impl Bus {
             Some(reads::Purpose::FoldRecord { conn, hello }) if damaged => {
                 self.reads.remove(&id);
                 return self.on_fold_record_read(conn, *hello, None);
+            }
+            Some(reads::Purpose::Expiry) if damaged => {
+                self.reads.remove(&id);
+                return self.on_expiry_read(None);
             }
             _ => return self.stop(&format!("a read failed: {error}")),
         };

@@ -49,6 +49,8 @@ pub(super) enum Purpose {
     TimerSupport,
     /// The timers that are due.
     Timers,
+    /// The latest expiry of recorded requests, or the records that may be due.
+    Expiry,
     /// A service's registration, when its first instance connects.
     Registration(ServiceName),
     /// The folded types of a service, for which this `hello` waits.
@@ -111,6 +113,7 @@ impl Bus {
         match purpose {
             Purpose::TimerSupport => self.key_timers.on_support_read(page),
             Purpose::Timers => self.on_timers_read(page),
+            Purpose::Expiry => self.on_expiry_read(Some(page)),
             Purpose::Book => self.on_book_read(page),
             Purpose::Service(name) => self.on_service_read(&name, id, page),
             Purpose::LastChange(name) => self.on_last_change_read(&name, Some(page)),

@@ -163,6 +163,7 @@ impl Bus {
             delivery_deadline_ms: limits.delivery_deadline.as_millis() as u64,
             credit,
             folded,
+            annexes: true,
         };
         self.send(conn, welcome);
         if capabilities.pauses {

@@ -8,7 +8,7 @@ use std::{
     sync::Arc,
 };
 
-use super::{Change, Rule, Salts, copies, fields, parts};
+use super::{Change, Rule, Salts, annex, copies, fields, parts};
 use crate::{
     bookkeeping::REQUEST_ANSWERED,
     event::{Event, NewEvent},
@@ -119,6 +119,11 @@ impl Book {
         self.rules.is_empty()
     }
 
+    /// A book with only the declarations of this one.
+    pub fn declarations(&self) -> Self {
+        Self { rules: self.rules.clone(), timer_paths: self.timer_paths.clone(), ..Self::default() }
+    }
+
     /// The version of the last event that was applied.
     pub fn version(&self) -> Version {
         self.version
@@ -178,7 +183,7 @@ impl Book {
         }
     }
 
-    /// Moves the personal values out of one batch, which may result from handling the event `handled`. A cached response is
+    /// Moves the personal values out of one batch, which may result from handling the event `handled`. A record's annex is
     /// about `persons` and all persons of its batch. Any other copy is about those whose values it has from the batch or event.
     pub(crate) fn separate<'a>(
         &self,
@@ -190,18 +195,23 @@ impl Book {
         // The events whose personal values a later copy may repeat.
         let mut sources = Vec::from_iter(handled.cloned());
         for event in batch {
+            if event.event_type.as_str() == REQUEST_ANSWERED {
+                let about = if self.is_empty() { BTreeSet::new() } else { &persons | &self.persons_of_request(event) };
+                if let Some(separated) = annex::separated(event, about, salts) {
+                    *event = Arc::new(self.hidden(&separated).unwrap_or(separated));
+                }
+                continue;
+            }
+            if self.is_empty() {
+                continue;
+            }
             let mut to_separate = self.fields_of(event);
             persons.extend(to_separate.iter().flat_map(|(_, about)| about).cloned());
             persons.extend(self.is_person(&event.key).then(|| event.key.clone()));
-            for (fields, handle) in copies::in_event(event) {
-                // `persons_in` looks at the copy's first field, which is the only one unless it is a cached response.
-                let mut about = if event.event_type.as_str() == REQUEST_ANSWERED {
-                    &persons | &self.persons_of_request(event)
-                } else {
-                    copies::persons_in(event, fields[0], sources.iter().map(|source| &**source))
-                };
+            for (field, handle) in copies::in_event(event) {
+                let mut about = copies::persons_in(event, field, sources.iter().map(|source| &**source));
                 about.insert(handle);
-                to_separate.extend(fields.iter().map(|field| (*field, about.iter().cloned().collect())));
+                to_separate.push((field, about.into_iter().collect()));
             }
             if !to_separate.is_empty()
                 && let Some(separated) = parts::separated(event, &to_separate, salts)

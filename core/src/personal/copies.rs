@@ -1,5 +1,5 @@
-//! The copies that Dacapo itself makes of a service's data: cached requests, calls and their responses, and the reasons of
-//! parked keys.
+//! The copies that Dacapo itself makes of a service's data: calls and their responses, and the reasons of parked keys. So is
+//! the [annex](super::annex) of a recorded request.
 //!
 //! A handler may have a value from anywhere, so nobody can tell whose a copy is when it is written. Each is therefore stored
 //! beside the log under a *handle*: a key of its own that acts as its person. A [`Search`](super::Search) finds the handles of
@@ -11,39 +11,36 @@ use super::{
     Rule, fields, parts,
     words::{Decodings, Words},
 };
-use crate::{
-    bookkeeping::{CALL_REQUESTED, REQUEST_ANSWERED},
-    digest::digest_of,
-    event::Event,
-    names::Key,
-};
+use crate::{bookkeeping::CALL_REQUESTED, digest::digest_of, event::Event, names::Key};
 
 /// The prefix of a handle.
 const HANDLE: &str = "$copy/";
-
-/// The fields of a cached response that may repeat personal values, or are a digest of them.
-pub(super) const RESPONSE_FIELDS: &[&str] =
-    &["hash", "body", "request.parameters", "request.body", "request.caller", "request.key"];
 
 /// Whether this is the handle of a copy, and no person.
 pub fn is_handle(key: &Key) -> bool {
     key.as_str().starts_with(HANDLE)
 }
 
-/// The copies in an event: the fields of each, which are forgotten together, and its handle.
-pub(super) fn in_event(event: &Event) -> impl Iterator<Item = (&'static [&'static str], Key)> {
-    let copies: &[&[&str]] = match event.event_type.as_str() {
-        REQUEST_ANSWERED => &[RESPONSE_FIELDS],
-        "$Parked" => &[&["reason"]],
-        "$Retried" | "$Skipped" => &[&["parked_because"]],
-        name if name.starts_with(CALL_REQUESTED) => &[&["call.request"], &["call.about"]],
-        _ if is_call_response(event) => &[&["body"], &["about"], &["headers"]],
+/// The handle of the annexes on a key. It names that key, so a store needs no row to find them. `None` if that is too long.
+pub(super) fn handle_of_record(key: &Key) -> Option<Key> {
+    Key::new([HANDLE, key.as_str()].concat()).ok()
+}
+
+/// The key whose annexes are forgotten with this name, if it is a handle.
+pub fn record_key_of(name: &str) -> Option<&str> {
+    name.strip_prefix(HANDLE)
+}
+
+/// The copies in an event that is no record: the field of each, and its handle.
+pub(super) fn in_event(event: &Event) -> impl Iterator<Item = (&'static str, Key)> {
+    let copies: &[&str] = match event.event_type.as_str() {
+        "$Parked" => &["reason"],
+        "$Retried" | "$Skipped" => &["parked_because"],
+        name if name.starts_with(CALL_REQUESTED) => &["call.request", "call.about"],
+        _ if is_call_response(event) => &["body", "about", "headers"],
         _ => &[],
     };
-    copies.iter().map(|fields| {
-        let digest = digest_of(0, &(&event.id, fields[0]));
-        (*fields, Key::of(format!("{HANDLE}{digest:016x}")))
-    })
+    copies.iter().map(|field| (*field, Key::of(format!("{HANDLE}{:016x}", digest_of(0, &(&event.id, field))))))
 }
 
 /// Whether this is the response to a call. Its service chose the type, but its source is a courier, whose name has a dot.

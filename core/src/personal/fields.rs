@@ -85,7 +85,7 @@ fn items(value: &str) -> Option<Vec<&str>> {
     Some(items.into_iter().map(RawValue::get).collect())
 }
 
-fn members(value: &str) -> Vec<(String, &RawValue)> {
+pub(super) fn members(value: &str) -> Vec<(String, &RawValue)> {
     serde_json::Deserializer::from_str(value).deserialize_map(Members).unwrap_or_default()
 }
 
@@ -156,7 +156,7 @@ fn descend<'a>(value: &'a str, path: &str, overridden: &mut dyn FnMut(&'a str)) 
 }
 
 /// The range of `slice` within `text`, of which it must be a part.
-fn range_of(text: &str, slice: &str) -> Range<usize> {
+pub(super) fn range_of(text: &str, slice: &str) -> Range<usize> {
     let start = slice.as_ptr().addr() - text.as_ptr().addr();
     start..start + slice.len()
 }

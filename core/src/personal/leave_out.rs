@@ -5,8 +5,7 @@ use std::collections::BTreeSet;
 use serde_json::Value;
 
 use super::{
-    Book, STAND_IN,
-    copies::RESPONSE_FIELDS,
+    Book, STAND_IN, annex,
     fields::{self, Kind},
 };
 use crate::{
@@ -39,7 +38,7 @@ impl LeaveOut {
             self.correlation = Some(event.correlation.clone());
             self.values.clear();
         }
-        let mut text = event.data.as_str().to_owned();
+        let mut text = annex::masked(event).as_ref().unwrap_or(event).data.as_str().to_owned();
         for (field, _) in self.book.fields_of(event) {
             text = fields::replaced(fields::without_overridden(text, field), field, |value| {
                 self.values.extend(fields::leaves(value));
@@ -47,14 +46,16 @@ impl LeaveOut {
             });
         }
         if event.event_type.as_str() == REQUEST_ANSWERED && !self.book.is_empty() {
-            for field in RESPONSE_FIELDS {
+            for field in annex::FIELDS.split(',') {
                 let Some(range) = fields::find(&text, field) else { continue };
                 let value = self.strip_text(&text[range.clone()]);
                 text = fields::spliced(&text, [(range, value.as_str())]);
             }
-            // The `hash` is a digest of the request, and so could confirm a guess of what was stripped.
+            // A digest of the request could confirm a guess of what was stripped.
             if text != event.data.as_str() {
-                text = fields::replaced(text, "hash", |_| Kind::String.placeholder());
+                for digest in ["hash", "secret_hash"] {
+                    text = fields::replaced(text, digest, |_| Kind::String.placeholder());
+                }
             }
         }
         Event { data: Data::from_text(text).expect("values took the places of values"), ..event.clone() }

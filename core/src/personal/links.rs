@@ -47,6 +47,16 @@ impl Links {
         self.keys.entry(key.clone()).or_insert_with(|| person.clone());
     }
 
+    /// The person whose key this is.
+    pub(super) fn person_of(&self, key: &Key) -> Option<&Key> {
+        self.keys.get(key)
+    }
+
+    /// Whether one of the persons' keys also has values of others, as far as the log was followed.
+    pub(super) fn is_shared(&self, key: &Key) -> bool {
+        self.shared.contains(key)
+    }
+
     /// Takes the next event of the log, without the persons' values. `has_own` and `has_others` say whose declared fields it has.
     pub(super) fn follow(&mut self, event: &Event, has_own: bool, has_others: bool) {
         if self.keys.contains_key(&event.key) {

@@ -7,18 +7,22 @@
 //!
 //! | a store that can forget | with |
 //! |---|---|
-//! | writes an event's row, and its values into a table beside it | [`stored`], [`values`] |
+//! | writes an event's row, and its values into a table beside it | [`stored`], [`rows`] |
 //! | reads them | [`stored_attributes`], [`has_parts`], [`shown`] |
 //! | deletes the earlier values of the persons that an event forgets, in its commit | [`Change::of`] |
+//! | deletes the rows of the [annexes](annex) that have expired, in the commit that says so | [`Expiry::of`] |
 //! | tells a bus that there are declarations or forgettings | the head of [`key`] among the heads that it recovers |
 //! | removes what is left of deleted values | [`Store::clean`](crate::store::Store::clean) |
 
 mod affected;
+pub mod annex;
 mod book;
 mod change;
 mod copies;
+mod expiry;
 mod fields;
 mod leave_out;
+mod linked_calls;
 mod links;
 mod parts;
 mod search;
@@ -28,9 +32,13 @@ mod words;
 pub use affected::{ALL_VALUES, AffectedKeys};
 pub use book::Book;
 pub use change::{Change, Rule};
-pub use copies::is_handle;
+pub use copies::{is_handle, record_key_of};
+pub use expiry::{Expiry, Retention};
 pub use leave_out::LeaveOut;
-pub use parts::{Part, Salts, Value, has_parts, parts, shown, stored, stored_attributes, values, without};
+pub use parts::{
+    Part, Salts, Value, has_annex, has_parts, parts, rows, shown, stored, stored_attributes, values, without,
+    without_all,
+};
 pub(crate) use parts::{SplitData, is_repeated, redacted};
 #[doc(hidden)]
 pub use parts::{has_data, is_shown_by};

@@ -8,6 +8,7 @@ use sha2::{Digest as _, Sha256};
 
 use super::{
     FORGOTTEN,
+    annex::{self, Annex},
     fields::{self, Kind},
 };
 use crate::{
@@ -28,7 +29,7 @@ const SALT_DIGITS: usize = 32;
 /// The length of `"personal:…"`, which replaces a value in the stored form.
 const HASH_BYTES: usize = 75;
 
-/// A personal field of one event.
+/// A personal field of one event, or the [annex] of a recorded request.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Part {
     /// The field's path, as it was declared.
@@ -41,9 +42,25 @@ pub struct Part {
     /// The salt, then the value's JSON text. `None` if the value is forgotten.
     #[serde(skip)]
     salted: Option<String>,
+    #[serde(skip)]
+    pub(super) annex: Option<Annex>,
 }
 
 impl Part {
+    pub(super) fn of_annex(annex: Annex, about: Vec<Key>, salted: Option<String>) -> Self {
+        Self { field: "request".to_owned(), about, at: 0, kind: Kind::Object, salted, annex: Some(annex) }
+    }
+
+    /// The paths of the fields that it holds.
+    pub(super) fn paths(&self) -> impl Iterator<Item = &str> {
+        if self.annex.is_some() { annex::FIELDS } else { &self.field }.split(',')
+    }
+
+    /// Its number in a store, if it is the part at this index of its event.
+    pub fn number(&self, index: u16) -> u16 {
+        self.annex.as_ref().map_or(index, |annex| annex.lifetime.part())
+    }
+
     /// Its JSON text; none if it is forgotten.
     pub fn value(&self) -> Option<&str> {
         self.salted.as_ref()?.get(SALT_DIGITS..)
@@ -69,8 +86,8 @@ pub struct Value<'a> {
 /// What the data of the shown form carries.
 pub(crate) struct SplitData {
     pub(crate) shown: Box<RawValue>,
-    stored: Data,
-    parts: Vec<Part>,
+    pub(super) stored: Data,
+    pub(super) parts: Vec<Part>,
 }
 
 /// The generator of salts. Its state does not reveal earlier salts. The default is predictable, for simulations.
@@ -83,7 +100,7 @@ impl Salts {
         Self(random)
     }
 
-    fn draw(&mut self) -> String {
+    pub(super) fn draw(&mut self) -> String {
         let salt = Sha256::new_with_prefix("salt").chain_update(self.0).finalize();
         self.0 = Sha256::digest(self.0).into();
         hex(&salt[..SALT_DIGITS / 2])
@@ -104,35 +121,57 @@ pub fn parts(event: &Event) -> &[Part] {
 /// The stored form: the event as its row has it, and as the checksum and the hash chain cover it.
 pub fn stored(event: &Event) -> Cow<'_, Event> {
     let Some(SplitData { stored, parts, .. }) = event.data.separated() else { return Cow::Borrowed(event) };
-    let attributes = event.attributes.set(FORGOTTEN, None).set(PARTS, Some(Data::of(parts).as_str()));
+    let attributes = event.attributes.set(FORGOTTEN, None);
+    let attributes = match parts.first().and_then(|part| part.annex.as_ref()) {
+        Some(Annex { label, .. }) => attributes.set(annex::ABSENCE, None).set(annex::LABEL, Some(label)),
+        None => attributes.set(PARTS, Some(Data::of(parts).as_str())),
+    };
     Cow::Owned(Event { data: stored.clone(), attributes, ..event.clone() })
 }
 
-/// What is stored beside the event's row.
+/// The values of an event that still exist.
 pub fn values(event: &Event) -> impl Iterator<Item = Value<'_>> {
     let numbered = parts(event).iter().zip(0..);
-    numbered.filter_map(|(it, part)| Some(Value { part, about: &it.about, salted: it.salted.as_ref()? }))
+    numbered
+        .filter_map(|(it, index)| Some(Value { part: it.number(index), about: &it.about, salted: it.salted.as_ref()? }))
+}
+
+/// What is stored beside the event's row: its values, or an empty text for an annex that was forgotten. A forgetting leaves
+/// that text too, since an annex without a row has expired.
+pub fn rows(event: &Event) -> impl Iterator<Item = Value<'_>> {
+    let is_forgotten = |it: &&Part| it.salted.is_none() && it.annex.as_ref().is_some_and(|annex| !annex.is_expired);
+    let forgotten = parts(event).iter().filter(is_forgotten);
+    values(event).chain(forgotten.map(|it| Value { part: it.number(0), about: &[], salted: "" }))
 }
 
 /// Reads the attributes of a row from JSON.
 pub fn stored_attributes(text: &str) -> Result<Attributes, String> {
     let mut all: BTreeMap<String, String> = serde_json::from_str(text).map_err(|error| error.to_string())?;
-    let parts = all.remove(PARTS);
-    Ok(Attributes::of(all).map_err(|error| error.to_string())?.set(PARTS, parts.as_deref()))
+    let (parts, label) = (all.remove(PARTS), all.remove(annex::LABEL));
+    let attributes = Attributes::of(all).map_err(|error| error.to_string())?;
+    Ok(attributes.set(PARTS, parts.as_deref()).set(annex::LABEL, label.as_deref()))
 }
 
 /// Whether the event of a row must go through [`shown`].
 pub fn has_parts(stored: &Event) -> bool {
-    stored.attributes.get(PARTS).is_some()
+    stored.attributes.get(PARTS).is_some() || has_annex(stored)
 }
 
-/// Builds the shown form from a row's event and the values that still exist, each with its [`Value::part`].
+/// Whether the event of a row is a record with an annex.
+pub fn has_annex(stored: &Event) -> bool {
+    stored.attributes.get(annex::LABEL).is_some()
+}
+
+/// Builds the shown form from a row's event and its [`rows`], each with its [`Value::part`].
 ///
 /// # Errors
 /// [`StoreError::Damaged`] if a value does not match its hash.
 pub fn shown(stored: Event, values: impl IntoIterator<Item = (u16, String)>) -> Result<Event, StoreError> {
-    let Some(listed) = stored.attributes.get(PARTS) else { return Ok(stored) };
     let damaged = |why: &str| StoreError::Damaged(format!("the event at position {} {why}", stored.position));
+    if let Some(label) = stored.attributes.get(annex::LABEL) {
+        return annex::shown(&stored, label, values.into_iter().next().map(|(_, row)| row)).map_err(damaged);
+    }
+    let Some(listed) = stored.attributes.get(PARTS) else { return Ok(stored) };
     let unreadable = || damaged("has personal fields that cannot be decoded");
     let mut parts: Vec<Part> = serde_json::from_str(listed).map_err(|_| unreadable())?;
     let text = stored.data.as_str();
@@ -152,6 +191,12 @@ pub fn shown(stored: Event, values: impl IntoIterator<Item = (u16, String)>) -> 
 /// The event without the values of some persons; none if it has none of them.
 pub fn without(event: &Event, is_forgotten: impl Fn(&Key) -> bool) -> Option<Event> {
     without_parts(event, |part| part.about.iter().any(&is_forgotten))
+}
+
+/// The event without any personal value, and with its annex as expired; none if it has neither.
+pub fn without_all(event: &Event) -> Option<Event> {
+    values(event).next()?;
+    annex::expired(event).or_else(|| without_parts(event, |_| true))
 }
 
 /// The event without the values of some parts; none if it has none of them.
@@ -193,7 +238,7 @@ pub(super) fn separated(event: &Event, wanted: &[(&str, Vec<Key>)], salts: &mut 
         let salted = salts.draw() + value;
         stored.push_str(&hash(&salted));
         let (field, about) = (field.to_owned(), about.clone());
-        parts.push(Part { field, about, at, kind: Kind::of(value), salted: has_value.then_some(salted) });
+        parts.push(Part { field, about, at, kind: Kind::of(value), salted: has_value.then_some(salted), annex: None });
     }
     let result = Data::from_text(stored + &text[end..]).ok().and_then(|stored| assemble(event, stored, parts));
     Some(result.expect("values took the places of values"))
@@ -201,6 +246,12 @@ pub(super) fn separated(event: &Event, wanted: &[(&str, Vec<Key>)], salts: &mut 
 
 /// Whether data that is sent again is that of this event. Forgotten fields are left out of the comparison.
 pub(crate) fn is_repeated(known: &Event, sent: &Data) -> bool {
+    if known.data == *sent {
+        return true;
+    }
+    if annex::Lifetime::of(known).is_some() || known.attributes.get(annex::ABSENCE).is_some() {
+        return has_data(known, sent);
+    }
     let mut text = Cow::Borrowed(sent.as_str());
     for part in parts(known).iter().filter(|part| part.salted.is_none()) {
         text = fields::replaced(text.into_owned(), &part.field, |_| part.kind.placeholder()).into();
@@ -210,15 +261,20 @@ pub(crate) fn is_repeated(known: &Event, sent: &Data) -> bool {
 
 /// Whether an event has this data, apart from the values that it lists as forgotten. It needs no parts.
 pub fn has_data(event: &Event, data: &Data) -> bool {
-    let Some(forgotten) = event.attributes.get(FORGOTTEN) else { return event.data == *data };
+    if event.data == *data {
+        return true;
+    }
+    let text = annex::as_recorded(&event.event_type, data).unwrap_or_else(|| data.as_str().to_owned());
+    let forgotten = event.attributes.get(FORGOTTEN).into_iter().flat_map(|fields| fields.split(','));
     let hide = |text, field| fields::replaced(text, field, |value| Kind::of(value).placeholder());
-    json::same(&forgotten.split(',').fold(data.as_str().to_owned(), hide), event.data.as_str())
+    json::same(&forgotten.fold(text, hide), event.data.as_str())
 }
 
 /// Whether two events are the same, apart from the values that the second lists as forgotten.
 pub fn is_shown_by(known: &Event, shown: &Event) -> bool {
     let Some(forgotten) = shown.attributes.get(FORGOTTEN) else { return known == shown };
-    let attributes = known.attributes.set(FORGOTTEN, Some(forgotten));
+    let attributes =
+        known.attributes.set(FORGOTTEN, Some(forgotten)).set(annex::ABSENCE, shown.attributes.get(annex::ABSENCE));
     has_data(shown, &known.data) && *shown == Event { data: shown.data.clone(), attributes, ..known.clone() }
 }
 
@@ -248,7 +304,10 @@ fn hash(salted: &str) -> String {
 }
 
 /// Builds the shown form; `None` if it would not be JSON.
-fn assemble(event: &Event, stored: Data, parts: Vec<Part>) -> Option<Event> {
+fn assemble(event: &Event, stored: Data, mut parts: Vec<Part>) -> Option<Event> {
+    if let Some(part) = parts.pop_if(|part| part.annex.is_some()) {
+        return annex::assemble(event, stored, part);
+    }
     let pieces = parts.iter().map(|part| (part.range(), part.value().unwrap_or(part.kind.placeholder())));
     let shown = RawValue::from_string(fields::spliced(stored.as_str(), pieces)).ok()?;
     let lost: Vec<&str> = parts.iter().filter(|part| part.salted.is_none()).map(|part| part.field.as_str()).collect();

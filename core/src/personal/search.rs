@@ -2,7 +2,7 @@
 //! and the places where they occur in clear text, which a forgetting does not reach.
 //!
 //! A *copy* is a cached request, a call or an error text, and is forgotten by its *handle*, a key of its own. A *namesake*
-//! is another person who has the same value. Requests are also found by their [keys](super::links).
+//! is another person who has the same value. [Requests](super::links) and [calls](super::linked_calls) are also found by their keys.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,6 +12,7 @@ use super::{
     Book, Change, KEY, Rule,
     book::UncoveredField,
     copies, fields,
+    linked_calls::LinkedCalls,
     links::Links,
     parts,
     words::{Decodings, Words},
@@ -51,6 +52,7 @@ pub struct Search {
     /// Copies that have a value and may be a namesake's: the handle, the value, and the place.
     doubtful: Vec<(Key, String, Place)>,
     links: Links,
+    calls: LinkedCalls,
     /// For each given name, the full names that it stands for, such as `customer-7` for `7`.
     full_names: BTreeMap<Key, BTreeSet<Key>>,
     /// The places that only a search of texts has found, each with its values.
@@ -128,6 +130,7 @@ impl Search {
             correlations,
             doubtful,
             links,
+            calls: LinkedCalls::default(),
             full_names,
             text_matches,
             findings,
@@ -164,6 +167,7 @@ impl Search {
         let is_distinctive = |value: &String| value.len() >= DISTINCTIVE_BYTES && !self.shared.contains(value);
         let theirs = self.doubtful.iter().filter(|(_, value, _)| is_distinctive(value));
         self.findings.copies.extend(theirs.map(|(handle, ..)| handle.clone()));
+        let open_calls = self.calls.finish(&self.links, &mut self.findings.copies);
         let unlinked = self.links.finish(&mut self.findings.copies);
         for (place, values) in self.text_matches {
             self.findings.report(Place { is_doubtful: !values.iter().any(is_distinctive), ..place });
@@ -177,6 +181,10 @@ impl Search {
             let within = format!("a request that has only read {}, where others have values too", read.key);
             self.findings
                 .report(Place { is_doubtful: true, ..Place::of(&read.record, &within, &read.person, "anything") });
+        }
+        for call in open_calls {
+            let within = "a call that has no response yet; forget again when it has one";
+            self.findings.report(Place::of(&call.event, within, &call.person, "anything"));
         }
         self.findings.namesakes = self.full_names.into_values().filter(|names| names.len() > 1).flatten().collect();
         self.findings
@@ -263,7 +271,9 @@ impl Search {
             .iter()
             .map(|(_, about)| about.iter().any(|it| self.persons.contains(it)))
             .collect();
-        self.links.follow(event, owners.contains(&true), owners.contains(&false));
+        let (has_own, has_others) = (owners.contains(&true), owners.contains(&false));
+        self.links.follow(event, has_own, has_others);
+        self.calls.follow(event, &self.links, has_own, has_others);
         if self.values.is_empty() && self.uncovered.is_empty() {
             return;
         }
@@ -356,7 +366,7 @@ impl Search {
             for (_, person, field) in self.uncovered.iter().filter(|(value, ..)| readings.contain(value)) {
                 self.findings.report(Place::of(event, within, person, field));
             }
-            data = fields::replaced(data, &part.field, |_| "0");
+            data = part.paths().fold(data, |data, path| fields::replaced(data, path, |_| "0"));
         }
         data
     }

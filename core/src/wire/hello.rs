@@ -79,6 +79,8 @@ pub struct Capabilities {
     pub retry_parked: bool,
     /// The courier [says](super::Extend::attempts) when it attempts a call, so a delivery alone leaves the call untried.
     pub notes_attempts: bool,
+    /// Recorded requests of other services come with their contents, if the token may read those.
+    pub requests: bool,
 }
 
 /// A `hello` as it is on the wire, where each move is an entry of `types`. The capabilities are not flattened, since
@@ -108,14 +110,16 @@ struct WireHello {
     retry_parked: bool,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     notes_attempts: bool,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    requests: bool,
 }
 
 impl From<WireHello> for Hello {
     fn from(wire: WireHello) -> Self {
         let WireHello { service, instance, incarnation, mut types, folds, start, credit, bearer, .. } = wire;
         let (start, is_start_stated) = (start.unwrap_or_default(), start.is_some());
-        let WireHello { early, pauses, courier, retry_parked, notes_attempts, .. } = wire;
-        let capabilities = Capabilities { early, pauses, courier, retry_parked, notes_attempts };
+        let WireHello { early, pauses, courier, retry_parked, notes_attempts, requests, .. } = wire;
+        let capabilities = Capabilities { early, pauses, courier, retry_parked, notes_attempts, requests };
         let moves = types.iter().filter_map(Instead::from_entry).collect();
         types.retain(|entry| Instead::from_entry(entry).is_none());
         Self {
@@ -137,7 +141,7 @@ impl From<WireHello> for Hello {
 impl From<Hello> for WireHello {
     fn from(hello: Hello) -> Self {
         let Hello { service, instance, incarnation, mut types, moves, folds, credit, bearer, capabilities, .. } = hello;
-        let Capabilities { early, pauses, courier, retry_parked, notes_attempts } = capabilities;
+        let Capabilities { early, pauses, courier, retry_parked, notes_attempts, requests } = capabilities;
         types.extend(moves.iter().map(Instead::entry));
         Self {
             service,
@@ -153,6 +157,7 @@ impl From<Hello> for WireHello {
             courier,
             retry_parked,
             notes_attempts,
+            requests,
         }
     }
 }
@@ -184,6 +189,7 @@ mod tests {
             ("courier", Capabilities { courier: true, ..none }),
             ("retry_parked", Capabilities { retry_parked: true, ..none }),
             ("notes_attempts", Capabilities { notes_attempts: true, ..none }),
+            ("requests", Capabilities { requests: true, ..none }),
         ] {
             assert_wire_form(&Hello { capabilities, ..plain() }, &PLAIN.replace('}', &format!(r#","{field}":true}}"#)));
         }

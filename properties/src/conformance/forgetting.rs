@@ -5,7 +5,7 @@ use std::sync::Arc;
 use dacapo_core::{
     Data, Event, EventType, Key, Position, ServiceName, Version,
     limits::PAGE_BYTES_MAX,
-    personal::{self, Book, Change, Rule, Salts},
+    personal::{self, Book, Change, Expiry, Rule, Salts, annex},
     store::{Cleaning, LookUp, Page, Query, Read, Taken},
 };
 
@@ -20,6 +20,7 @@ pub(super) const CASES: &[Case] = &[
     ("forgetting_takes_what_is_before_it_in_its_commit", forgetting_takes_what_is_before_it_in_its_commit),
     ("pages_miss_nothing_behind_large_values_that_are_gone", pages_miss_nothing_behind_large_values_that_are_gone),
     ("the_keys_of_a_person_are_all_named_or_none", the_keys_of_a_person_are_all_named_or_none),
+    ("an_annex_is_forgotten_by_its_key_and_expires", an_annex_is_forgotten_by_its_key_and_expires),
     ("a_refused_commit_forgets_nobody", a_refused_commit_forgets_nobody),
     ("a_bus_is_told_that_something_is_personal", a_bus_learns_that_something_is_personal),
 ];
@@ -53,6 +54,37 @@ fn forgetting_leaves_stand_ins_and_the_stored_form(fixture: &mut Fixture) {
         assert_eq!(read.attributes.get(personal::FORGOTTEN), Some(fields));
         assert_eq!(personal::stored(&read), personal::stored(&theirs));
         assert!(matches!(fixture.store.clean(), Ok(Cleaning::Done(_))));
+    }
+}
+
+fn an_annex_is_forgotten_by_its_key_and_expires(fixture: &mut Fixture) {
+    let (book, mut draft) = declare_rules(fixture);
+    let records =
+        [("forgotten", "ok"), ("plain", "ok"), ("login", "token=7"), ("later", "token=8")].map(|(key, body)| {
+            draft.event_with(key, "RequestAnswered", |event| {
+                let data = Data::of(&serde_json::json!({"status": 200, "body": body, "request": {"key": "k"}}));
+                let mut one = [Arc::new(Event { data, ..event.clone() })];
+                book.separate_all(&mut one, &mut Salts::default());
+                event.clone_from(&one[0]);
+            })
+        });
+    forget(&mut draft, "$copy/forgotten");
+    fixture.accept(draft);
+    let [.., login, _] = records.each_ref().map(|record| record.position);
+    for (expiry, expected) in [
+        (Expiry::default(), ["forgotten", "kept", "kept", "kept"]),
+        (Expiry { secrets: login, ..Expiry::default() }, ["forgotten", "kept", "expired", "kept"]),
+        (Expiry { requests: login, ..Expiry::default() }, ["expired", "expired", "expired", "kept"]),
+    ] {
+        let (mut draft, event) = (fixture.draft(), expiry.event());
+        draft.event_with(event.key.as_str(), event.event_type.as_str(), |it| it.data = event.data.clone());
+        fixture.accept(draft);
+        for (record, expected) in records.iter().zip(expected) {
+            let read = read_back(fixture, record);
+            let otherwise = if read == *record { "kept" } else { "forgotten" };
+            assert_eq!(read.attributes.get(annex::ABSENCE).unwrap_or(otherwise), expected, "{}", record.key);
+            assert_eq!(personal::stored(&read), personal::stored(record));
+        }
     }
 }
 

@@ -1,6 +1,11 @@
 //! `/forms/{type}`, `/rehearsal/{service}`, and the section that shows a request on the page of its recorded response.
 
-use dacapo_core::{Event, EventType, Position, recorded::Answered, store::Query};
+use dacapo_core::{
+    Event, EventType, Position,
+    personal::{Expiry, annex},
+    recorded::Answered,
+    store::Query,
+};
 use dacapo_picture::{frame::figure, words::grouped};
 use maud::{Markup, html};
 
@@ -86,7 +91,11 @@ pub(super) fn request(context: &PageContext<'_>, event: &Event) -> Markup {
         dl.facts {
             dt { "Asked" } dd.mono { bdi { (asked) } " → " (status) }
             @if let Some(caller) = &asked.caller { dt { "Caller" } dd { bdi { (caller) } } }
-            dt { "Response" } dd.mono { bdi { (body) } }
+            @if event.attributes.get(annex::ABSENCE).is_some() {
+                dt { "Contents" } dd { "They have expired. " a href=(context.link(&["key", Expiry::key().as_str()])) { "How far back requests reach" } }
+            } @else {
+                dt { "Response" } dd.mono { bdi { (body) } }
+            }
             @if !asked.read.is_empty() { dt { "Decided on" } dd.mono { @for (key, version) in &asked.read {
                 @if version.0 == 0 { (key) "@0" } @else { a href={ (context.link(&["key", key.as_str()])) "?at=v" (version) } { (key) "@" (version) } } " "
             } } }

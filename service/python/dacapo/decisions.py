@@ -30,6 +30,8 @@ from .turns import Turn
 REQUEST_ANSWERED = "RequestAnswered"
 # The route of a decision whose request is not on record.
 UNRECORDED = "decision"
+# The attribute of an answer whose contents have expired.
+ABSENCE = "dacapoannex"
 
 
 @dataclass(frozen=True, slots=True)
@@ -39,7 +41,7 @@ class Decided:
     result: Any
     """What the decision has returned, after a trip through JSON."""
     has_result: bool
-    """It is false in a repeat if the result was forgotten with a person, or if the first call has kept none."""
+    """It is false in a repeat if the result has expired or was forgotten with a person, or if the first call has kept none."""
     receipts: list[Receipt]
     """Those of the events that it has emitted."""
     position: int
@@ -75,13 +77,15 @@ class RequestNames:
         self.key = f"request-{self.correlation}"
         self._route, self._id = route, id
 
-    def answer(self, step: Step[S], status: int = 200, body: object = None, record: Record | None = None) -> NewEvent:
-        """The event that keeps its answer."""
+    def answer(self, step: Step[S], status: int = 200, body: object = None, record: Record | None = None, expires: bool = False) -> NewEvent:
+        """The event that keeps its answer. Only one that `expires` may have a digest of secrets."""
         read = {"read": step._read} if step._read else {}
         request = {"method": "POST", "route": self._route, "key": self._id, **read, "emitted": len(step._events)}
         answer = {"hash": ids.digest("content", 1, self._route, 0, ""), "status": status, "body": exact.dumps(body, ensure_ascii=False)}
         if record:
             request, answer["hash"] = request | record.fields, record.hash
+            if expires and record.is_secret_with(str(answer["body"])):
+                answer["secret_hash"] = record.secret_hash(self.key)
         return NewEvent(REQUEST_ANSWERED, self.key, answer | {"request": request}, expectation=0)
 
 
@@ -183,11 +187,11 @@ class Decisions(Generic[S]):
         events, guards = step._demands(name)
         events = call_keys.assigned(names.correlation, events, in_request=is_personal)
         events = lineages.assigned(service, names.correlation, events, is_personal=is_personal)
-        answer = None
+        answer, expires = None, self.instance.has_annexes
         if declined:
-            answer = names.answer(step, declined.status, plain({"error": declined.message, "data": declined.data}), terms.record)
+            answer = names.answer(step, declined.status, plain({"error": declined.message, "data": declined.data}), terms.record, expires)
         elif terms.keeps_result:
-            answer = names.answer(step, terms.record.status if terms.record else 200, step._result, terms.record)
+            answer = names.answer(step, terms.record.status if terms.record else 200, step._result, terms.record, expires)
         batch = [*events, replace(answer, id=f"{name}/{'answer' if events else 0}", expectation=None)] if answer else events
         if terms.trace:
             batch = [replace(event, attributes={**(event.attributes or {}), **terms.trace}) for event in batch]
@@ -222,7 +226,9 @@ class Decisions(Generic[S]):
 
     def _as_answered(self, answer: Event, receipts: list[Receipt], terms: Terms) -> Decided:
         status, body, is_forgotten = int(answer.data["status"]), answer.data["body"], "forgotten" in answer.attributes
-        if terms.record and not is_forgotten and answer.data["request"]["route"] != UNRECORDED and answer.data["hash"] != terms.record.hash:
+        if terms.record and ABSENCE in answer.attributes:
+            raise _expired(status, took_effect=bool(receipts))
+        if terms.record and not is_forgotten and answer.data["request"]["route"] != UNRECORDED and not _is_record_of(answer, terms.record):
             raise Declined("this idempotency key was used with another request; use a new one for each different request", status=422)
         if status >= 400:
             said = {"error": body} if is_forgotten else self._read(body)
@@ -232,6 +238,18 @@ class Decisions(Generic[S]):
     def _read(self, body: str) -> Any:
         numbers = self.instance.settings.numbers
         return exact.as_data(exact.loads(body, numbers), numbers)
+
+
+def _is_record_of(answer: Event, record: Record) -> bool:
+    secret_hash = answer.data.get("secret_hash")
+    return bool(answer.data["hash"] == record.hash and (secret_hash is None or secret_hash == record.secret_hash(answer.key)))
+
+
+def _expired(first_status: int, took_effect: bool) -> Declined:
+    """What any request gets under the id of one that has expired, since the two cannot be compared any more."""
+    effect = "took effect" if took_effect else "had no effect"
+    message = f"this idempotency key belongs to a request that has expired; that got {first_status} and {effect}, and this one has none"
+    return Declined(f"{message}; use a new key for a new request", {"first_status": first_status, "took_effect": took_effect}, status=409)
 
 
 class Anew(Exception):

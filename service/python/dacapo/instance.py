@@ -49,6 +49,8 @@ class Instance(Client, Generic[S]):
         # Decisions have queues of their own: no request waits behind a backlog, and a handler may decide.
         self.turns, self.turns_of_decisions = Turns(HANDLERS_YIELD_AT), Turns(DECISIONS_YIELD_AT)
         self._welcomed, self._welcomed_at = asyncio.Event(), 0
+        # Whether the bus lets the contents of recorded requests expire.
+        self.has_annexes = False
         self._name, self._incarnation = "", 0
         # The log, the folds, the forms and the dropped types that the states are made of.
         self._origin_of_states: object = None
@@ -166,7 +168,7 @@ class Instance(Client, Generic[S]):
                     self.states.moved(head["key"], head["version"])
                 self._lanes.hear(frame)
             case {"kind": "welcome"}:
-                self._welcomed_at = frame["position"]
+                self._welcomed_at, self.has_annexes = frame["position"], frame.get("annexes", False)
                 self._dropped.learn(frame, self.definition.folds, self.definition.retired)
                 self._welcomed.set()
             case {"kind": "events"}:

@@ -1,7 +1,7 @@
 """What is put on record of a request.
 
-Secret fields are left out at any depth, also of the digest by which a repeat is compared. A body is left out whole if it is large,
-or no JSON. Personal values need no rule here: the bus stores request and result beside the log, and forgets them with their persons.
+Secret fields are left out at any depth, and only a second digest covers them. A body is left out whole if it is large, or no JSON.
+Personal values and card numbers need no rule here: the bus stores request and result beside the log, where they expire.
 """
 
 import hashlib
@@ -15,7 +15,7 @@ from .data import plain
 from .events import Frame
 from .limits import DATA_DEPTH_MAX, depth_of, size_of
 
-# The log keeps a body for ever, also that of a request that was declined.
+# The bus keeps a body, also that of a request that was declined.
 BODY_BYTES_MAX = 16 << 10
 # In seconds. A larger number is most likely of milliseconds.
 TIME_MAX = 9e9
@@ -58,12 +58,22 @@ class Record:
     fields: Frame
     hash: str
     status: int
+    whole_content: str = field(repr=False)
+    """The content with its secrets."""
+    has_secret: bool
+    declared_secrets: frozenset[str]
+
+    def secret_hash(self, salt: str) -> str:
+        return _digest(f"{salt}\n{self.whole_content}")
+
+    def is_secret_with(self, response: str) -> bool:
+        """The bus finds secrets in a response by itself, but for those that the service has named."""
+        return self.has_secret or (bool(self.declared_secrets) and not self.declared_secrets.isdisjoint(_words(response.lower())))
 
 
 def record_of(request: Request, declared_secrets: Collection[str]) -> Record:
     secrets = _Secrets(declared_secrets)
-    given = secrets.removed_from(plain(request.parameters))
-    parameters = {name: it if isinstance(it, str) else exact.dumps(it) for name, it in given.items() if it is not None}
+    parameters = _parameters_of(request, secrets)
     body, is_kept = _body_of(request.body, secrets)
     method, caller = request.method.upper(), None if request.caller is None else str(request.caller)
     content = _canonical([method, request.route, caller, parameters, body])
@@ -76,8 +86,19 @@ def record_of(request: Request, declared_secrets: Collection[str]) -> Record:
         "left_out": [*secrets.found, *([] if is_kept else [WHOLE_BODY])] or None,
         "time": None if request.time is None else int(request.time * 1_000_000),
     }
-    digest = hashlib.sha256(content.encode(errors="replace")).hexdigest()[:32]
-    return Record({name: it for name, it in fields.items() if it is not None}, digest, request.status)
+    whole = content
+    if secrets.found or not is_kept:
+        whole = _canonical([method, request.route, caller, _parameters_of(request, _NoSecrets(())), _body_of(request.body, _NoSecrets(()))[0]])
+    kept = {name: it for name, it in fields.items() if it is not None}
+    return Record(kept, _digest(content), request.status, whole, whole != content, frozenset(secrets.declared))
+
+
+def _digest(text: str) -> str:
+    return hashlib.sha256(text.encode(errors="replace")).hexdigest()[:32]
+
+
+def _words(text: str) -> set[str]:
+    return set(re.findall(r"[\w-]+", text))
 
 
 class _Secrets:
@@ -103,6 +124,16 @@ class _Secrets:
         return kept
 
 
+class _NoSecrets(_Secrets):
+    def include(self, name: str) -> bool:
+        return False
+
+
+def _parameters_of(request: Request, secrets: _Secrets) -> dict[str, str]:
+    given = secrets.removed_from(plain(request.parameters))
+    return {name: it if isinstance(it, str) else exact.dumps(it) for name, it in given.items() if it is not None}
+
+
 def _body_of(sent: Any, secrets: _Secrets) -> tuple[Any, bool]:
     """What counts for the digest, and whether that may be recorded."""
     if isinstance(sent, bytes | bytearray):
@@ -112,13 +143,13 @@ def _body_of(sent: Any, secrets: _Secrets) -> tuple[Any, bool]:
         size = size_of(body)
     except (ValueError, TypeError, RecursionError):
         # Its secrets cannot be told from the rest.
-        is_harmless = isinstance(sent, str) and not any(map(secrets.include, set(re.findall(r"[\w-]+", sent))))
+        is_harmless = isinstance(sent, str) and not any(map(secrets.include, _words(sent)))
         return sent if is_harmless else STAND_IN, False
     # It will stand two levels down.
     if depth_of(body) > DATA_DEPTH_MAX - 2:
         return STAND_IN, False
     if size > BODY_BYTES_MAX:
-        return _Secrets(secrets.declared).removed_from(body), False
+        return type(secrets)(secrets.declared).removed_from(body), False
     return secrets.removed_from(body), True
 
 

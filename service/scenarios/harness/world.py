@@ -128,7 +128,7 @@ class World(contextlib.ExitStack):
         found = []
 
         def read_on():
-            asked = {"limit": 1000, "cursor": found[-1]["position"] if found else 0, **query}
+            asked = {"limit": 1000, "cursor": found[-1]["position"] if found else 0, "requests": "true", **query}
             found.extend(events := self.ask("GET", f"events?{urlencode(asked)}")["events"])
             return events
 

@@ -191,7 +191,7 @@ async fn open(
     back_off: &mut BackOff,
 ) -> Result<(Streaming, EventStream), ClientError> {
     let http = &client.http;
-    let mut ask = Ask::get(targets::follow(query));
+    let mut ask = Ask::get(targets::follow(query, client.asks_for_requests));
     ask.headers.insert(ACCEPT, HeaderValue::from_static("text/event-stream"));
     if let Some(place) = place {
         ask = ask.with_header(LAST_EVENT_ID, place.as_str()).map_err(|why| client.not_a_bus(&why))?;

@@ -78,6 +78,7 @@ const DEFAULT_DEADLINE: Duration = Duration::from_secs(30);
 #[derive(Clone)]
 pub struct Client {
     http: Arc<Http>,
+    asks_for_requests: bool,
 }
 
 /// Settings of a [`Client`]; made by [`Client::builder`].
@@ -122,7 +123,7 @@ impl ClientBuilder {
     pub fn build(self) -> Result<Client, ClientError> {
         let deadlines = Deadlines { attempt: ATTEMPT_TIMEOUT, total: self.deadline };
         let http = Http::of_buses(self.options.buses()?, self.options.secret()?.as_ref(), deadlines);
-        Ok(Client { http: Arc::new(http) })
+        Ok(Client { http: Arc::new(http), asks_for_requests: false })
     }
 }
 
@@ -141,6 +142,12 @@ impl Client {
     /// Returns a builder for settings, such as a token or a certificate.
     pub fn builder(url: &str) -> ClientBuilder {
         ClientBuilder { options: ConnectOptions::new(url), deadline: DEFAULT_DEADLINE }
+    }
+
+    /// Lists and streams of events then have the contents of recorded requests, as far as the token may read those.
+    #[must_use]
+    pub fn with_requests(self) -> Self {
+        Self { asks_for_requests: true, ..self }
     }
 
     /// Checks that the server is a bus, and waits while it is recovering.
@@ -233,7 +240,7 @@ impl Client {
     ///
     /// After a cursor beyond the end of the log, the page is empty, and a warning is logged.
     pub async fn query(&self, query: &Query) -> Result<Page, ClientError> {
-        let page = self.read_page(targets::events(query), |page: &Page| page.position).await?;
+        let page = self.read_page(targets::events(query, self.asks_for_requests), |page: &Page| page.position).await?;
         if let Some(cursor) = query.cursor
             && !query.newest_first
             && page.position < cursor

@@ -8,7 +8,7 @@ pub(super) fn path(segments: &[&str]) -> String {
 }
 
 /// `GET /v1/events` with the parameters of `query`.
-pub(super) fn events(query: &Query) -> String {
+pub(super) fn events(query: &Query, asks_for_requests: bool) -> String {
     let mut target = Target(path(&["v1", "events"]));
     let texts = [
         ("key", query.key.as_ref().map(Key::as_str)),
@@ -33,12 +33,13 @@ pub(super) fn events(query: &Query) -> String {
         target.add_param(name, value.map(|value| value.to_string()).as_deref());
     }
     target.add_param("order", query.newest_first.then_some("desc"));
+    target.add_param("requests", asks_for_requests.then_some("true"));
     target.0
 }
 
 /// `GET /v1/events` as a stream, whose ids are places.
-pub(super) fn follow(query: &Query) -> String {
-    let mut target = Target(events(query));
+pub(super) fn follow(query: &Query, asks_for_requests: bool) -> String {
+    let mut target = Target(events(query, asks_for_requests));
     target.add_param("follow", Some("true"));
     target.add_param("places", Some("true"));
     target.0
@@ -92,7 +93,7 @@ mod tests {
 
     #[test]
     fn a_query_becomes_a_path() {
-        assert_eq!(events(&Query::default()), "/v1/events");
+        assert_eq!(events(&Query::default(), false), "/v1/events");
         let query = Query {
             key: Some(Key::of("acc 7/ä")),
             types: vec![EventType::of("A"), EventType::of("B")],
@@ -100,8 +101,8 @@ mod tests {
             newest_first: true,
             ..Query::default()
         };
-        assert_eq!(events(&query), "/v1/events?key=acc%207%2F%C3%A4&type=A&type=B&cursor=12&order=desc");
-        assert_eq!(follow(&Query::default()), "/v1/events?follow=true&places=true");
+        assert_eq!(events(&query, false), "/v1/events?key=acc%207%2F%C3%A4&type=A&type=B&cursor=12&order=desc");
+        assert_eq!(follow(&Query::default(), false), "/v1/events?follow=true&places=true");
         assert_eq!(key(&Key::of("$service/a"), Version(3)), "/v1/keys/%24service%2Fa?after=3&limit=1000");
     }
 }

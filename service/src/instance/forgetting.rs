@@ -10,16 +10,14 @@ use std::collections::BTreeSet;
 
 use dacapo_core::{
     Event, EventType, Key, NewEvent, Position, Receipt, Version,
-    personal::{self, AffectedKeys, Book, Change, FORGOTTEN, Rule},
+    personal::{self, AffectedKeys, Book, Change, Rule},
     planted::Bug,
     store::{EVERY_TYPE, SystemEvent},
     trace::What,
     wire::{Events, Publish, Read, ReadWhat},
 };
-use serde_json::{Value, json};
 
 use super::{AnyInstance, Purpose, REQUEST_ANSWERED, ids};
-use crate::service::Response;
 
 /// An instance looks for missed forgettings among this many of the latest changes.
 const CHANGES_READ_MAX: u64 = 1_000;
@@ -195,12 +193,4 @@ impl MissedForgettings {
         }
         self.keys.len() <= MISSED_KEYS_MAX
     }
-}
-
-/// Returns the response to a repeated request whose stored response was forgotten: only its status. The request's content
-/// cannot be compared any more, and the caller must not be advised to let it take effect a second time.
-pub(super) fn forgotten_response(stored: &Event) -> Option<Response> {
-    stored.attributes.get(FORGOTTEN).filter(|_| stored.event_type.as_str() == REQUEST_ANSWERED)?;
-    let status = stored.data.to::<Value>().ok()?["status"].as_u64()?.try_into().ok()?;
-    Some(Response { position: Some(stored.position), ..Response::json(status, &json!({ FORGOTTEN: true })) })
 }

@@ -8,8 +8,11 @@ use dacapo_core::{
     derived::{derived, tick_id},
 };
 
+use serde_json::Value;
+use sha2::{Digest as _, Sha256};
+
 use super::context::EmittedEvent;
-use crate::service::{Method, Request, Response};
+use crate::service::{Method, Request};
 
 /// Returns the id of the event that the handler of `handled` emitted at index `ordinal`. It does not depend on the content:
 /// a handling takes effect once, so the same id can never stand for two contents in the log.
@@ -69,20 +72,19 @@ impl RequestIdentity {
         })
     }
 
-    /// Derives `count` ids for a request's batch from the whole batch and the response. So a run that decides differently, on
-    /// newer states or at another instance, shares no id with this one: a batch is wholly known or wholly new. Only one of the
-    /// batches takes effect, because the response is recorded on [`key`](Self::key), and must be that key's first event.
-    pub(super) fn batch_ids(
-        &self,
-        service: &ServiceName,
-        emitted: &[EmittedEvent],
-        response: &Response,
-        count: usize,
-    ) -> Vec<EventId> {
-        self.ids_from(service, &(emitted, response), count)
+    /// A digest of the whole request, with its secrets. The scope is its salt. The order of a body's members does not count.
+    pub(super) fn secret_hash(&self, request: &Request) -> String {
+        let body = serde_json::from_str::<Value>(&request.body).map(|mut body| {
+            body.sort_all_objects();
+            body
+        });
+        let content =
+            Data::of(&(&self.correlation, &request.parameters, body.unwrap_or_else(|_| request.body.as_str().into())));
+        dacapo_core::access::hex(&Sha256::digest(content.as_str())[..16])
     }
 
-    /// Derives the ids of a batch from `own`, which can be anything that no other batch of the request has.
+    /// Derives `count` ids for a request's batch from `own`, which no batch with other events has. So a batch is wholly known or
+    /// wholly new. Only one takes effect, because the response is recorded on [`key`](Self::key), and must be that key's first event.
     pub(super) fn ids_from(&self, service: &ServiceName, own: &impl Hash, count: usize) -> Vec<EventId> {
         let content = wide(own);
         (0..count).map(|ordinal| EventId::of(derived(service, wide(&("batch", self.wide, content, ordinal))))).collect()

@@ -4,46 +4,46 @@ use dacapo_core::{
     Data, json,
     limits::{DATA_BYTES_MAX, DATA_DEPTH_MAX},
     recorded::Recorded,
+    secrets::{PLACEHOLDER, is_secret_name, possible_names},
     trace::What,
 };
 use serde_json::Value;
 
-use super::{AnyInstance, context::HandlerRun, former_numbers, ids};
+use super::{
+    AnyInstance,
+    context::HandlerRun,
+    former_numbers,
+    ids::{self, RequestIdentity},
+};
 use crate::service::{Request, Response};
 
-/// A larger body is left out, since the log keeps it for ever, even for a request that was refused.
+/// A larger body is left out, since the log would keep it even for a request that was refused.
 const BODY_BYTES_MAX: usize = 16 << 10;
-
-/// A field is secret if its name contains one of these, whatever its case and punctuation.
-const SECRET_PARTS: [&str; 13] = [
-    "password",
-    "passwd",
-    "passphrase",
-    "passcode",
-    "secret",
-    "token",
-    "cookie",
-    "authorization",
-    "credential",
-    "apikey",
-    "accesskey",
-    "privatekey",
-    "sessionid",
-];
-
-/// A field is secret if a whole word of its name is one of these: `card_pin`, but not `shipping`.
-const SECRET_WORDS: [&str; 11] = ["pass", "pw", "pwd", "pin", "otp", "totp", "cvv", "cvc", "jwt", "auth", "bearer"];
 
 /// The room that is kept for the other fields of the event that holds a record.
 const EVENT_MARGIN_BYTES: usize = 1_024;
-
-/// The text that replaces a secret.
-const PLACEHOLDER: &str = "(secret)";
 
 impl AnyInstance {
     /// Returns the digest of a request without its secrets, since a reader of the log could otherwise test guesses against it.
     pub(super) fn digest_without_secrets(&self, request: &Request) -> String {
         self.digest_with(request, former_numbers::parse)
+    }
+
+    /// Returns a digest that covers the secrets too, if there are any, and if the bus lets it expire. `without_secrets` is the
+    /// request's other digest. The bus finds secrets in a response by itself, but for those that the service has named.
+    pub(super) fn secret_hash(
+        &self,
+        request: &Request,
+        identity: &RequestIdentity,
+        without_secrets: &str,
+        response: &Response,
+    ) -> Option<String> {
+        let declared = self.service.secrets();
+        let is_declared = |word: &str| declared.iter().any(|name| name.eq_ignore_ascii_case(word));
+        let has_secret = without_secrets != identity.hash
+            || (!declared.is_empty() && possible_names(&response.body).any(is_declared));
+        let expires = self.connection.session().is_some_and(|session| session.welcome.annexes);
+        (has_secret && expires).then(|| identity.secret_hash(request))
     }
 
     /// Whether a stored digest is that of `request`. Exact numbers are tried too: a program that enables `float_roundtrip`
@@ -69,8 +69,7 @@ impl AnyInstance {
             }
         } else {
             // In a body that is not JSON, secrets cannot be separated from the rest, so all of it is replaced.
-            let mut words = request.body.split(|it: char| !it.is_alphanumeric() && !"_-".contains(it));
-            if words.any(|word| secrets.detect(word)) {
+            if possible_names(&request.body).any(|word| secrets.detect(word)) {
                 PLACEHOLDER.clone_into(&mut request.body);
             }
         }
@@ -147,11 +146,8 @@ struct Secrets {
 impl Secrets {
     /// Returns whether a field is secret, and if so adds it to `found`.
     fn detect(&mut self, name: &str) -> bool {
-        let words = words_of(name);
-        let joined = words.replace(' ', "");
-        let is_secret = self.declared.iter().any(|declared| declared.eq_ignore_ascii_case(name))
-            || SECRET_PARTS.iter().any(|part| joined.contains(part))
-            || words.split(' ').any(|word| SECRET_WORDS.contains(&word));
+        let is_secret =
+            self.declared.iter().any(|declared| declared.eq_ignore_ascii_case(name)) || is_secret_name(name);
         if is_secret && !self.found.iter().any(|found| found == name) {
             self.found.push(name.to_owned());
         }
@@ -179,17 +175,4 @@ impl Secrets {
             _ => {}
         }
     }
-}
-
-/// Splits a name into lower-case words: `cardPin` and `CARD_PIN` become `card pin`.
-fn words_of(name: &str) -> String {
-    let (mut words, mut after_lower) = (String::new(), false);
-    for letter in name.chars() {
-        if after_lower && letter.is_uppercase() {
-            words.push(' ');
-        }
-        words.push(if letter.is_alphabetic() { letter.to_ascii_lowercase() } else { ' ' });
-        after_lower = letter.is_lowercase();
-    }
-    words
 }

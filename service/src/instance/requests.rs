@@ -4,7 +4,7 @@
 //! event with the response. That must be the first event of a key derived from service, route, caller and idempotency key.
 //! Of two batches for the same request, even from two instances, the bus accepts one. The other is `inconsistent` (or a
 //! `duplicate`, if identical), and its sender reads the response from that key. So the instance need remember nothing,
-//! and a lost response is read from the log.
+//! and a lost response is read from the log. Once its record has expired, any request under that key gets 409.
 //!
 //! A refusal that depends on states is stored too, with guards on those states. Otherwise a late copy of the request could
 //! take effect after the client was told "insufficient funds". Or a retry could be refused because its own first attempt,
@@ -23,9 +23,11 @@ use std::{
 
 pub use dacapo_core::bookkeeping::REQUEST_ANSWERED;
 use dacapo_core::{
-    Attributes, Key, NewEvent, Position, Timestamp, Version,
+    Attributes, Event, Key, NewEvent, Position, Timestamp, Version,
     marks::instance as marks,
-    recorded::Recorded,
+    personal::{FORGOTTEN, annex},
+    planted::Bug,
+    recorded::{Answered, ExpiredRepeat, Recorded},
     underway::{self, About, Doing},
     wire::{Events, Head, Publish, Read, ReadWhat},
 };
@@ -55,6 +57,9 @@ pub(crate) const NEEDS_IDEMPOTENCY_KEY: &str = "this request changes something, 
 struct RequestAnswered {
     /// The hash of the request's content. It detects a different request with the same idempotency key.
     hash: String,
+    /// The same with the secrets, if there are any.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    secret_hash: Option<String>,
     status: u16,
     body: String,
     /// A record of the request itself. A retry is answered without it.
@@ -514,12 +519,15 @@ impl AnyInstance {
         let Some(open) = self.requests.open.get(&id) else { return };
         let (Some(identity), Phase::LookUp { .. }) = (&open.identity, &open.phase) else { return };
         let Some(event) = page.events.first() else { return self.set_phase(id, Phase::Run) };
-        if let Some(response) = super::forgetting::forgotten_response(event) {
+        if let Some(response) = self.response_without_contents(event) {
             return self.respond(id, response);
         }
-        let is_same = |hash: &str| hash == identity.hash || self.is_digest_of(&open.request, hash);
+        let is_same = |RequestAnswered { hash, secret_hash, .. }: &RequestAnswered| {
+            (*hash == identity.hash || self.is_digest_of(&open.request, hash))
+                && secret_hash.as_ref().is_none_or(|it| *it == identity.secret_hash(&open.request))
+        };
         let response = match event.data.to::<RequestAnswered>() {
-            Ok(answered) if event.event_type.as_str() == REQUEST_ANSWERED && is_same(&answered.hash) => {
+            Ok(answered) if event.event_type.as_str() == REQUEST_ANSWERED && is_same(&answered) => {
                 self.mark(marks::REQUEST_FROM_LOG);
                 Response { status: answered.status, body: answered.body, position: Some(event.position) }
             }
@@ -530,6 +538,20 @@ impl AnyInstance {
             _ => Response::error(500, "a foreign event stands where the answer belongs; use another Idempotency-Key"),
         };
         self.respond(id, response);
+    }
+
+    /// The response to a request whose record has lost its contents. The two requests cannot be compared any more. If a person was
+    /// forgotten, it is the first status alone. Otherwise so much time has passed that this may well be another request.
+    fn response_without_contents(&self, record: &Event) -> Option<Response> {
+        record.attributes.get(FORGOTTEN)?;
+        let answered = Answered::of(record)?;
+        let has_expired = record.attributes.get(annex::ABSENCE).is_some();
+        let response = if has_expired && !self.config.planted.is(Bug::ExpiredRequestSucceeds) {
+            Response::json(ExpiredRepeat::STATUS, &ExpiredRepeat::of(&answered))
+        } else {
+            Response::json(answered.status, &serde_json::json!({ FORGOTTEN: true }))
+        };
+        Some(Response { position: Some(record.position), ..response })
     }
 
     pub(super) fn on_throttle_lifted(&mut self) {

@@ -156,6 +156,7 @@ impl AnyInstance {
             credit: self.config.credit,
             bearer: self.config.bearer.clone(),
             capabilities: Capabilities {
+                requests: false,
                 early: self.connection.is_early,
                 pauses: self.connection.is_courier,
                 courier: self.connection.is_courier,

@@ -112,6 +112,7 @@ impl Rig {
                 delivery_deadline_ms: 30_000,
                 credit: 64,
                 folded: None,
+                annexes: true,
             }),
             ToBus::Read(Read { request, what: ReadWhat::Key { key, after, .. } }) => {
                 let rest = &self.log[after.0 as usize..];

@@ -80,6 +80,7 @@ impl Rig {
             delivery_deadline_ms: hour_ms,
             credit: 1,
             folded: None,
+            annexes: true,
         });
         rig.frame(Notice::PausesGranted.frame(Position::ZERO));
         rig
@@ -166,6 +167,7 @@ fn a_refusal_that_ignores_the_key_is_in_doubt_for_a_day_after_a_restore() {
             delivery_deadline_ms: 1,
             credit: 1,
             folded: None,
+            annexes: true,
         };
         doubts.receive(Timestamp::ZERO, &welcome.into(), 1);
         let token = Token { term, session: 1, epoch: 1, attempt: 1 };

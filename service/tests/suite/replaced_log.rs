@@ -96,6 +96,7 @@ impl Played {
                 delivery_deadline_ms: 30_000,
                 credit: 64,
                 folded: None,
+                annexes: true,
             }),
             ToBus::Read(Read { request, what: ReadWhat::Key { key, after, types } }) => {
                 let of_key = self.log.iter().filter(|event| event.key == key);

@@ -43,13 +43,22 @@ export class RequestNames {
     this.key = `request-${this.correlation}`;
   }
 
-  /** The event that keeps its answer. */
-  answer<State>({ read, events }: OpenStep<State>, status = 200, body: unknown = null, record?: Recorded): NewEvent {
+  /** The event that keeps its answer. Only one that `expires` may have a digest of secrets. */
+  answer<State>({ read, events }: OpenStep<State>, status = 200, body: unknown = null, record?: Recorded, expires = false): NewEvent {
     const request = { method: "POST", route: this.route, key: this.id, read: read.size > 0 ? read : undefined, emitted: events.length };
     const hash = record?.hash ?? digest(["content", 1, this.route, 0, ""]);
-    const data = { hash, status, body: stringify(body), request: { ...request, ...record?.fields } };
+    const text = stringify(body);
+    const secretHash = expires && record?.isSecretWith(text) ? record.secretHash(this.key) : undefined;
+    const data = { hash, secret_hash: secretHash, status, body: text, request: { ...request, ...record?.fields } };
     return { type: REQUEST_ANSWERED, key: this.key, data, id: newId(), expectation: 0 };
   }
+}
+
+/** What any request gets under the id of one that has expired, since the two cannot be compared any more. */
+function expired(firstStatus: number, tookEffect: boolean): Declined {
+  const first = `that got ${firstStatus} and ${tookEffect ? "took effect" : "had no effect"}`;
+  const message = `this idempotency key belongs to a request that has expired; ${first}, and this one has none; use a new key for a new request`;
+  return new Declined(message, { data: { first_status: firstStatus, took_effect: tookEffect }, status: 409 });
 }
 
 /** A step rests on a former log or on forgotten values, so it is not sent again. An earlier attempt may have taken effect. */
@@ -68,6 +77,7 @@ export interface Terms {
 /** The data of a `RequestAnswered`. */
 interface Answered {
   hash: string;
+  secret_hash?: string;
   status: unknown;
   body: string;
   request: { route: string };
@@ -173,7 +183,7 @@ export class Decisions<State> {
     let batch = withLineages(source, names.correlation, withCallKeys(names.correlation, events, isPersonal), { isPersonal });
     if (declined || asked.keepsResult) {
       const body = declined ? { error: declined.message, data: declined.data } : step.result;
-      const answer = names.answer(step, declined?.status ?? record?.status, body, record);
+      const answer = names.answer(step, declined?.status ?? record?.status, body, record, this.instance.hasAnnexes);
       batch = [...batch, { ...answer, id: `${name}/${events.length > 0 ? "answer" : 0}`, expectation: undefined }];
     }
     if (trace) batch = batch.map((event) => ({ ...event, attributes: { ...event.attributes, ...trace } }));
@@ -209,8 +219,10 @@ export class Decisions<State> {
   }
 
   private asAnswered(answer: Event, receipts: Receipt[], { record }: Terms): Decided {
-    const [{ hash, status, body, request }, isForgotten] = [answer.data as Answered, Boolean(answer.attributes?.forgotten)];
-    if (record && !isForgotten && request.route !== UNRECORDED && hash !== record.hash) {
+    const [{ hash, secret_hash: secretHash, status, body, request }, isForgotten] = [answer.data as Answered, Boolean(answer.attributes?.forgotten)];
+    if (record && answer.attributes?.dacapoannex) throw expired(Number(status), receipts.length > 0);
+    const isSame = hash === record?.hash && (secretHash === undefined || secretHash === record.secretHash(answer.key));
+    if (record && !isForgotten && request.route !== UNRECORDED && !isSame) {
       throw new Declined("this idempotency key was used with another request; use a new one for each different request", { status: 422 });
     }
     if (Number(status) >= 400) {

@@ -61,6 +61,7 @@ export interface Welcome {
   heartbeat_deadline_ms: number;
   delivery_deadline_ms: number;
   folded?: { folds: Record<string, string[]>; unknown?: string[] };
+  annexes?: boolean;
 }
 
 export interface Failure {

@@ -46,6 +46,8 @@ export class Instance<State> extends Client {
   private readonly skips = new Skips(this);
   private readonly personal = new Personal(this);
   private readonly dropped: DroppedTypes;
+  /** Whether the bus lets the contents of recorded requests expire. */
+  hasAnnexes = false;
   private welcomedAt = 0;
   protected readonly lanes: Lanes = new Lanes(this, (delivery) => this.handle(delivery));
   private readonly handlers: Handlers;
@@ -168,7 +170,7 @@ export class Instance<State> extends Client {
       case "rejected":
         return this.lanes.hear(frame);
       case "welcome":
-        this.welcomedAt = frame.position;
+        [this.welcomedAt, this.hasAnnexes] = [frame.position, frame.annexes ?? false];
         this.dropped.learn(frame, [...this.definition.folds.keys(), ...this.definition.retired]);
         return this.welcomed.open();
       case "events":

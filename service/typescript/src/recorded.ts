@@ -1,8 +1,8 @@
 /**
  * What is put on record of a request.
  *
- * Secret fields are left out at any depth, also of the digest by which a repeat is compared. A body is left out whole if it is large,
- * or no JSON. Personal values need no rule here: the bus stores request and result beside the log, and forgets them with their persons.
+ * Secret fields are left out at any depth, and only a second digest covers them. A body is left out whole if it is large, or no JSON.
+ * Personal values and card numbers need no rule here: the bus stores request and result beside the log, where they expire.
  */
 
 import { createHash } from "node:crypto";
@@ -10,7 +10,7 @@ import { createHash } from "node:crypto";
 import { parse, snapshot, stringify } from "./exact.js";
 import { DATA_DEPTH_MAX, depthOf, isNested, sizeOf } from "./limits.js";
 
-// The log keeps a body for ever, also that of a request that was declined.
+// The bus keeps a body, also that of a request that was declined.
 const BODY_BYTES_MAX = 16 << 10;
 const [STAND_IN, WHOLE_BODY] = ["(secret)", "the body"];
 
@@ -38,6 +38,10 @@ export interface Recorded {
   fields: object;
   hash: string;
   status: number;
+  /** A digest that covers the secrets too. */
+  secretHash(salt: string): string;
+  /** The bus finds secrets in a response by itself, but for those that the service has named. */
+  isSecretWith(response: string): boolean;
 }
 
 export function recordOf(request: Request, declaredSecrets: readonly string[]): Recorded {
@@ -53,29 +57,51 @@ export function recordOf(request: Request, declaredSecrets: readonly string[]): 
     throw new RangeError(`${String(request.time)} is no time of a request; give the milliseconds since 1970, as \`Date.now()\` does`);
   }
   const secrets = new Secrets(declaredSecrets.map((name) => name.toLowerCase()));
-  const given = Object.entries(secrets.removedFrom(snapshot(asFields(request.parameters) ?? {})) as object).filter(([, it]) => it !== null);
-  const parameters = Object.fromEntries(given.map(([name, it]) => [name, typeof it === "string" ? it : stringify(it)]));
+  const parameters = parametersOf(request, secrets);
   const [{ body, isKept }, caller] = [bodyOf(asFields(request.body), secrets), request.caller?.toString()];
   const leftOut = isKept ? [...secrets.found] : [...secrets.found, WHOLE_BODY];
   const fields = {
     method,
     route,
-    parameters: given.length > 0 ? parameters : undefined,
+    parameters: Object.keys(parameters).length > 0 ? parameters : undefined,
     body: isKept && body !== null ? body : undefined,
     caller,
     left_out: leftOut.length > 0 ? leftOut : undefined,
     time,
   };
   const content = canonical([method, route, caller ?? null, parameters, body]);
-  return { fields, hash: createHash("sha256").update(content).digest("hex").slice(0, 32), status };
+  const none = new Secrets([], false);
+  const whole = leftOut.length > 0 ? canonical([method, route, caller ?? null, parametersOf(request, none), bodyOf(asFields(request.body), none).body]) : content;
+  const namesSecret = (response: string) => secrets.declared.length > 0 && wordsOf(response.toLowerCase()).some((word) => secrets.declared.includes(word));
+  return {
+    fields,
+    hash: digestOf(content),
+    status,
+    secretHash: (salt) => digestOf(`${salt}\n${whole}`),
+    isSecretWith: (response) => whole !== content || namesSecret(response),
+  };
+}
+
+function digestOf(text: string): string {
+  return createHash("sha256").update(text).digest("hex").slice(0, 32);
+}
+
+function wordsOf(text: string): string[] {
+  return text.split(/[^\p{L}\p{N}_-]+/u);
+}
+
+function parametersOf(request: Request, secrets: Secrets): Record<string, string> {
+  const given = Object.entries(secrets.removedFrom(snapshot(asFields(request.parameters) ?? {})) as object).filter(([, it]) => it !== null);
+  return Object.fromEntries(given.map(([name, it]) => [name, typeof it === "string" ? it : stringify(it)]));
 }
 
 class Secrets {
   readonly found = new Set<string>();
 
-  constructor(readonly declared: readonly string[]) {}
+  constructor(readonly declared: readonly string[], readonly hasAny = true) {}
 
   include(name: string): boolean {
+    if (!this.hasAny) return false;
     const words = name.replace(/(?<=[a-z])(?=[A-Z])/g, " ").toLowerCase().split(/\P{L}+/u);
     return this.declared.includes(name.toLowerCase()) || SECRET_PART.test(words.join("")) || words.some((word) => SECRET_WORDS.includes(word));
   }
@@ -106,12 +132,12 @@ function bodyOf(given: unknown, secrets: Secrets): { body: unknown; isKept: bool
     size = sizeOf(body);
   } catch {
     // Its secrets cannot be told from the rest.
-    const isHarmless = typeof sent === "string" && !sent.split(/[^\p{L}\p{N}_-]+/u).some((word) => secrets.include(word));
+    const isHarmless = typeof sent === "string" && !wordsOf(sent).some((word) => secrets.include(word));
     return { body: isHarmless ? sent : STAND_IN, isKept: false };
   }
   // It will stand two levels down.
   if (depthOf(body) > DATA_DEPTH_MAX - 2) return { body: STAND_IN, isKept: false };
-  if (size > BODY_BYTES_MAX) return { body: new Secrets(secrets.declared).removedFrom(body), isKept: false };
+  if (size > BODY_BYTES_MAX) return { body: new Secrets(secrets.declared, secrets.hasAny).removedFrom(body), isKept: false };
   return { body: secrets.removedFrom(body), isKept: true };
 }
 

@@ -509,6 +509,11 @@ pub enum Harm {
     },
     /// An administrator has the bus forget some of the persons whose data is in the log.
     PersonForgotten {},
+    /// Throughout the run, the bus keeps the contents of recorded requests only for a short time.
+    RequestsExpire {
+        /// How long.
+        after_us: u64,
+    },
 }
 
 impl Harm {
@@ -603,6 +608,7 @@ impl Harm {
             | Self::ServicePaused { .. }
             | Self::OutsideBreaksOff { .. }
             | Self::PersonForgotten {}
+            | Self::RequestsExpire { .. }
             | Self::Restore { .. } => Vec::new(),
         }
     }

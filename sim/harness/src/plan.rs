@@ -400,6 +400,9 @@ impl Plan {
         let draw_mask = if tests_forgetting { swarm::mask_with_frequent_forgettings } else { swarm::mask };
         let mut mask = draw_mask(seed, profile);
         mask.retain(|family, _| *family != Family::PersonForgotten || forgettings::has_personal_fields(scenario));
+        mask.retain(|family, _| {
+            *family != Family::RequestsExpire || tests_forgetting || family.is_named_in(&profile.name)
+        });
         mask.retain(|family, _| on_disk || !family.is_of_disk());
         mask.retain(|family, _| !family.is_of_outsides() || !scenario.calls().is_empty());
 

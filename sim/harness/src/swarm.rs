@@ -493,6 +493,9 @@ impl FaultGenerator<'_> {
                 (trigger, self.outage(), Harm::OutsideBreaksOff { share_permille: self.hit_rate() })
             }
             Family::PersonForgotten => (trigger, self.ms(200, 600), Harm::PersonForgotten {}),
+            Family::RequestsExpire => {
+                (Trigger::At { us: 0 }, self.settings.duration_us, Harm::RequestsExpire { after_us: self.ms(5, 100) })
+            }
             Family::HostileClient => (trigger, self.ms(1_000, 6_000), Harm::Hostile {}),
             Family::Follower => {
                 let run_ms = self.settings.duration_us / MS;

@@ -23,8 +23,8 @@ use crate::{
     plan::{FORMER_SCHEMAS, Plan, StoreKind},
 };
 
-/// The newest schema that is upgraded when a store is opened. The last two migrations wait for a personal field and a timer.
-pub(crate) const NEWEST: i32 = former::SCHEMA - 3;
+/// The newest schema that is upgraded when a store is opened. The last three wait for a personal field, a timer and a recorded request.
+pub(crate) const NEWEST: i32 = former::SCHEMA - 4;
 const _: () = assert!(NEWEST == FORMER_SCHEMAS, "the store's schema has changed: change `FORMER_SCHEMAS`");
 
 /// The number of events in such a store.

@@ -69,6 +69,7 @@ pub(crate) fn server_config(plan: &Plan) -> ServerConfig {
     let settings = &plan.settings;
     ServerConfig {
         limits: settings.limits.clone(),
+        retention: plan.retention(),
         planted: planted(plan),
         tokens: if settings.guarded { Tokens::Fixed(Arc::new(tokens())) } else { Tokens::Ignored },
         request_deadline: Duration::from_micros(settings.request_deadline_us),

@@ -406,6 +406,7 @@ fn the_swarm_draws_every_family_and_only_plans_that_can_be_carried_out() {
     assert!(drawn.insert(Family::RollingUpdate), "without a former release there is no update");
     assert!(drawn.insert(Family::Follower), "it has a profile of its own");
     assert!(drawn.insert(Family::PersonForgotten), "it needs personal fields");
+    assert!(drawn.insert(Family::RequestsExpire), "only the bank has it unasked");
     assert_eq!(drawn, Family::ALL.iter().copied().filter(can_be).collect());
 }
 

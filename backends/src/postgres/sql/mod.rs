@@ -17,7 +17,7 @@ pub(super) const MIGRATIONS: &[&str] = &[include_str!("1.sql")];
 /// The revision of the functions, which each states in a comment (the first had none). A bus replaces earlier revisions.
 /// A new revision must behave as before for every existing call, so that older buses keep working. Any other change
 /// needs a migration.
-pub(super) const REVISION: i32 = 2;
+pub(super) const REVISION: i32 = 3;
 
 /// Reads an event's personal values. A statement that named that table itself would wait for its lock, even if it read no value.
 pub(super) const VALUES_AT: &str = "

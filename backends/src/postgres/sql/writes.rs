@@ -5,6 +5,7 @@
 
 use std::sync::LazyLock;
 
+use dacapo_core::personal::annex::Lifetime;
 use tokio_postgres::types::Type;
 
 use super::{Function, ROW_NUMBERS, ROW_TEXTS, first_of_correlation, lead_line};
@@ -15,6 +16,9 @@ const DURABLY: &str = "_holds := set_config('client_min_messages', 'warning', tr
     IF current_setting('synchronous_commit') NOT IN ('on', 'remote_apply') THEN SET LOCAL synchronous_commit = on; END IF;";
 
 const OR_TOO_LATE: &str = "… INTO _line; IF NOT FOUND THEN RETURN; END IF; RETURN NEXT _line;";
+
+/// Each annex is also about this prefix and its number. It expires by being forgotten under that name.
+pub(in crate::postgres) const EXPIRING: &str = "$annex/";
 
 const NUMBERS: Type = Type::INT8_ARRAY;
 const TEXTS: Type = Type::TEXT_ARRAY;
@@ -163,7 +167,7 @@ impl Function {
     }
 
     /// Stores and forgets personal values. Its one argument is null in most commits. An event's recorded size shrinks by
-    /// what is forgotten, so that pages stay full.
+    /// what is forgotten, so that pages stay full. A forgotten annex keeps an empty row until it expires.
     fn personal(self) -> Self {
         self.parameters(&Type::TEXT, &["_personal"])
             .within(
@@ -181,6 +185,13 @@ impl Function {
             .within(
                 "FOR _place, _index IN … LOOP",
                 "DELETE FROM @.personal_about WHERE person = _person AND position < _end RETURNING position, part",
+            )
+            .within(
+                &format!(
+                    "IF _index >= {} AND NOT starts_with(_person, '{EXPIRING}') THEN …; CONTINUE; END IF;",
+                    Lifetime::Secret.part()
+                ),
+                "UPDATE @.personal_values SET salted = '' WHERE position = _place AND part = _index",
             )
             .within(
                 "…; END LOOP; END LOOP; END IF;",

@@ -271,6 +271,7 @@ impl<S> Connections<S> {
             // Each answer to a read releases the next one that is held.
             self.caused.extend(reads.next().map(|read| Input::Frame { conn, frame: read.into() }));
         }
+        reader.withhold_requests(|| ReadFilter::new(&self.access, speaker, io.now()), &mut frame);
         // If filtering leaves nothing of a page that has a sequel, the bus reads on instead.
         if let FromBus::Events(page) = &mut frame
             && !page.events.is_empty()

@@ -43,6 +43,7 @@ const FIELDS: &[&str] = &[
     "limit",
     "follow",
     "places",
+    "requests",
 ];
 
 /// A page of the events for which every given condition holds; or, on request, a stream of them.
@@ -75,7 +76,8 @@ pub(super) async fn list(
     }
     let newest_first = query.newest_first;
     let is_one = query.limit == 1;
-    let filter = ReadFilter::of(&shared, &permit.speaker);
+    let asks_for_requests = fields.flag("requests")? || query.id.is_some() || query.key.is_some();
+    let filter = ReadFilter::of(&shared, &permit.speaker).with_requests(asks_for_requests);
     filter.admit(&query.types)?;
     let after = match query.cursor {
         // A standby that cannot catch up does not know whether the log has that position.
@@ -143,7 +145,7 @@ pub(super) fn marked(shared: &Shared, events: &[Arc<Event>]) -> Vec<Arc<Event>> 
 
 /// The places of a page's events, which show whether the page has changed.
 pub(super) fn places(events: &[Arc<Event>]) -> Vec<(String, usize)> {
-    // An event changes only when it loses personal values.
+    // An event changes only when it loses personal values, or its annex.
     events.iter().map(|event| (place_of(event), dacapo_core::personal::values(event).count())).collect()
 }
 
@@ -205,7 +207,7 @@ pub(super) async fn one(
     let event = event.ok_or_else(|| {
         HttpError::not_found(format!("there is no event at position {position}"), format!("the log ends at {end}"))
     })?;
-    let filter = ReadFilter::of(&shared, &permit.speaker);
+    let filter = ReadFilter::of(&shared, &permit.speaker).with_requests(true);
     filter.admit(&[])?;
     let unlimited = filter.check_unlimited("reading this event");
     let mut shown = vec![Arc::clone(&event)];
@@ -214,6 +216,7 @@ pub(super) async fn one(
         // The token's limit hides this event, so this is an error.
         unlimited.clone()?;
     }
+    let event = shown.pop().unwrap_or(event);
     let (place, event) = (place_of(&event), shared.access.retirements().marked(&event));
     match (mode, cloudevents::accepted(&headers)) {
         (Some("binary"), _) => {

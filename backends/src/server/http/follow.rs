@@ -27,6 +27,7 @@ pub(super) struct Follower {
     shared: Arc<Shared>,
     permit: Permit,
     query: Query,
+    asks_for_requests: bool,
     /// The log has been scanned up to this position.
     after: Position,
     page: VecDeque<Arc<Event>>,
@@ -82,6 +83,7 @@ impl Follower {
             shared: Arc::clone(shared),
             permit,
             query,
+            asks_for_requests: fields.flag("requests")?,
             after,
             page: VecDeque::new(),
             sent_at: shared.world.clock.now().monotonic,
@@ -118,7 +120,8 @@ impl Follower {
                 _ = self.shared.position.wait_until(|position| *position > after) => {}
             }
             let query = Query { cursor: Some(after), limit: PAGE_EVENTS, ..self.query.clone() };
-            let answer = ReadFilter::of(&self.shared, &self.permit.speaker).query(&self.shared, query).await;
+            let filter = ReadFilter::of(&self.shared, &self.permit.speaker).with_requests(self.asks_for_requests);
+            let answer = filter.query(&self.shared, query).await;
             match answer {
                 Ok(answer) => {
                     // Without a next page, the log has been scanned up to its end.

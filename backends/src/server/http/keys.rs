@@ -71,7 +71,7 @@ pub(super) async fn one(
     let key: Key = name(path(key)?)?;
     let fields = Fields::of(&uri, &["after", "type", "limit"])?;
     let after = Version(fields.number("after")?.unwrap_or_default());
-    let (filter, types) = (ReadFilter::of(&shared, &permit.speaker), fields.names("type")?);
+    let (filter, types) = (ReadFilter::of(&shared, &permit.speaker).with_requests(true), fields.names("type")?);
     filter.admit(&types)?;
     let read = Read::Key { key: key.clone(), after, types, limit: fields.limit()? };
     let Page::Key { mut events, head, read_at, more } = shared.port.read(Arc::new(read)).await? else {

@@ -12,7 +12,7 @@ use dacapo_core::{
     Key, Position, TokenName,
     bus::{Admin, AdminAnswer},
     personal::{Book, Change, Findings, Rule, Search},
-    store::{Cleaning, StoreError},
+    store::{Cleaning, Query, StoreError},
 };
 use serde::Deserialize;
 use tokio::time::{sleep, timeout};
@@ -20,18 +20,17 @@ use tokio::time::{sleep, timeout};
 use super::{HttpError, Permit, body, json, name, parse, path, place::event_at, services::Parts};
 use crate::{
     personal::{NEVER_REACHED, Outcome, list::Entry},
-    server::shared::Shared,
+    server::shared::{CachedBook, Shared},
 };
 
 /// The pause between two attempts at cleaning, each of which holds commits up for a moment.
 const CLEANING_PAUSE: Duration = Duration::from_millis(250);
 
 pub(super) async fn list(State(shared): State<Arc<Shared>>) -> Result<Response, HttpError> {
-    let book = book(&shared).await?;
+    let (book, forgotten) = with_book(&shared, |book| (book.declarations(), book.forgotten().count())).await?;
     let rules: Vec<_> = book.rules().collect();
     // The prefixes are listed beside the rules, since clients of /v1 refuse a rule with an extra field.
     let prefixes: Vec<&str> = book.rules().map(Rule::prefix).collect();
-    let forgotten = book.forgotten().count();
     Ok(json(StatusCode::OK, &serde_json::json!({ "personal": rules, "prefixes": prefixes, "forgotten": forgotten })))
 }
 
@@ -108,19 +107,28 @@ fn refusal(status: StatusCode, message: &str) -> HttpError {
     HttpError::new(status, detail, help)
 }
 
-async fn book(shared: &Shared) -> Result<Book, HttpError> {
-    let (mut book, mut query) = (Book::default(), Book::query());
+/// Brings the server's book up to date, and reads it. It begins anew if its last event is no longer in the log.
+async fn with_book<T>(shared: &Shared, read: impl FnOnce(&Book) -> T) -> Result<T, HttpError> {
+    let mut cached = shared.book.lock().await;
+    if let Some(last) = &cached.last
+        && event_at(shared, last.position).await?.0.as_ref() != Some(last)
+    {
+        *cached = CachedBook::default();
+    }
+    let mut query = Query { cursor: cached.last.as_ref().map(|event| event.position), ..Book::query() };
     loop {
         let page = shared.port.query(query.clone()).await?;
-        book.extend(&page.events);
+        cached.book.extend(&page.events);
+        cached.last = page.events.last().cloned().or(cached.last.take());
         query.cursor = page.next;
         if query.cursor.is_none() {
-            return Ok(book);
+            return Ok(read(&cached.book));
         }
     }
 }
 
-/// Checks that the store can forget, and that the change is valid, and returns the book. The bus checks the change again.
+/// Checks that the store can forget, and that the change is valid, and returns the declarations.
+/// The bus checks the change again.
 async fn checked(shared: &Shared, change: &Change) -> Result<Book, HttpError> {
     // An attempt at cleaning shows whether the store can forget. Other errors may pass, and are left to the later cleaning.
     match shared.port.clean().await {
@@ -130,9 +138,8 @@ async fn checked(shared: &Shared, change: &Change) -> Result<Book, HttpError> {
         Err(StoreError::NotAStore(message)) => return Err(refusal(StatusCode::INTERNAL_SERVER_ERROR, &message)),
         _ => {}
     }
-    let book = book(shared).await?;
-    book.check(change).map_err(|message| refusal(StatusCode::BAD_REQUEST, &message))?;
-    Ok(book)
+    let declarations = with_book(shared, |book| book.check(change).map(|()| book.declarations())).await?;
+    declarations.map_err(|message| refusal(StatusCode::BAD_REQUEST, &message))
 }
 
 async fn commit(shared: &Arc<Shared>, permit: Permit, change: &Change) -> Result<Outcome, HttpError> {

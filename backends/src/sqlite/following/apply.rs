@@ -43,6 +43,9 @@ pub(super) fn write_reply(
             (Kind::Forgotten, [person]) => {
                 forget_person(person.as_str().map_err(|_| unreadable())?, copy, values).map_err(error::map)?;
             }
+            (Kind::Expired, [ValueRef::Integer(id)]) => {
+                values.iter().try_for_each(|values| personal::annexes::expire(values, *id)).map_err(error::map)?;
+            }
             // The store has no table of timers, so there is nothing to delete.
             (Kind::TimerGone, _) if !summary.has_timers => {}
             // A bug that only simulations plant: it drops the completions of events that the copy had already.
@@ -101,7 +104,7 @@ fn sql_for(kind: Kind) -> Result<&'static str, StoreError> {
         Kind::Timer => "INSERT OR REPLACE INTO timers VALUES (?, ?, ?, ?, ?)",
         Kind::TimerGone => "DELETE FROM timers WHERE key = ? AND source = ? AND name = ?",
         Kind::About => "INSERT INTO personal_about VALUES (?, ?)",
-        Kind::Value | Kind::Forgotten => return Err(unreadable()),
+        Kind::Value | Kind::Forgotten | Kind::Expired => return Err(unreadable()),
     })
 }
 
@@ -110,6 +113,9 @@ fn add_tables(copy: &Connection, summary: &Summary) -> Result<(), StoreError> {
         copy.execute_batch(personal::TABLES).map_err(error::map)?;
         // Marks cleaning as due, so that the bus of a restored store updates its list of forgotten persons.
         copy.execute_batch("INSERT INTO personal_cleaning VALUES (1)").map_err(error::map)?;
+    }
+    if summary.schema >= schema::ANNEXES {
+        personal::annexes::add_tables(copy).map_err(error::map)?;
     }
     if summary.has_timers && !timers::has_table(copy)? {
         copy.execute_batch(timers::TABLE).map_err(error::map)?;
@@ -123,10 +129,12 @@ fn forget_person(person: &str, copy: &Connection, values: Option<&Connection>) -
     // A restore without personal values forgets those of everybody.
     let filter = if person == ALL_VALUES { "?1 IS NOT NULL" } else { "person = ?1" };
     if let Some(values) = values {
-        let mut ids = copy.prepare_cached(&format!("SELECT id FROM personal_about WHERE {filter}"))?;
-        for id in ids.query_map([person], |row| row.get(0))? {
-            values::erase(values, id?)?;
-        }
+        let ids = if person == ALL_VALUES {
+            copy.prepare("SELECT id FROM personal_about")?.query_map([], |row| row.get(0))?.collect()
+        } else {
+            personal::ids_about(copy, person)
+        };
+        ids?.into_iter().try_for_each(|id| values::erase(values, id))?;
     }
     copy.execute(&format!("DELETE FROM personal_about WHERE {filter}"), [person]).map(drop)
 }

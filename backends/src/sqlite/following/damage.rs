@@ -57,9 +57,12 @@ pub(super) fn check_backup(copy: Connection) -> Result<(), StoreError> {
 /// Checks a file of personal values against their hashes in a sound backup.
 pub(super) fn check_values(file: Connection, backup: Connection) -> Result<(), StoreError> {
     values::head(&file).map_err(error::map)?;
-    let sql = "SELECT count(*) FROM erased JOIN personal_values USING (id) WHERE salted != zeroblob(length(salted))";
-    if file.query_row(sql, [], |row| row.get::<_, i64>(0)).map_err(error::map)? > 0 {
-        return Err(StoreError::Damaged("it has a value that was forgotten".to_owned()));
+    for table in personal::value_tables(&file).map_err(error::map)? {
+        let has_value = format!("salted != zeroblob(length(salted)) AND NOT {}", personal::annexes::IS_EXPIRED);
+        let sql = format!("SELECT count(*) FROM erased JOIN {table} USING (id) WHERE {has_value}");
+        if file.query_row(&sql, [], |row| row.get::<_, i64>(0)).map_err(error::map)? > 0 {
+            return Err(StoreError::Damaged("it has a value that was forgotten".to_owned()));
+        }
     }
     let end = row::end(&backup)?.0;
     check_events(&mut Db::new(backup), Some(&file), 1..=end)?;
@@ -105,11 +108,11 @@ fn check_values_of(event: &Event, values: &Connection) -> Result<(), StoreError>
 pub(super) fn check_header(copy: &Connection) -> Result<(), StoreError> {
     let application: i32 = copy.pragma_query_value(None, "application_id", |row| row.get(0)).map_err(error::map)?;
     let version = schema::version(copy)?;
-    // A follower creates its copy with the schema `VERSION`. The newest that this release knows is `TIMERS`.
+    // A follower creates its copy with the schema `VERSION`.
     if application != schema::APPLICATION_ID || !(schema::VERSION..=VERSION_MAX).contains(&version) {
         return Err(StoreError::Damaged("its header is not that of a store".to_owned()));
     }
-    if version > schema::TIMERS {
+    if version > schema::NEWEST {
         return Err(StoreError::NotAStore("the backup was written by a newer Dacapo; upgrade this one".to_owned()));
     }
     Ok(())

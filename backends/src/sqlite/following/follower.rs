@@ -178,8 +178,7 @@ impl Follower {
                 return Ok(Step::Behind { position, end: position });
             }
         };
-        // `TIMERS` is the newest schema that this release knows.
-        if summary.schema > schema::TIMERS {
+        if summary.schema > schema::NEWEST {
             return Err(refusal(&self.backup.path, "cannot follow the store of a newer Dacapo; upgrade the follower"));
         }
         if has_rows {
@@ -244,6 +243,7 @@ impl Follower {
         if !self.values.is_named {
             values::add_tables(&twin).map_err(error::map)?;
         }
+        personal::annexes::add_tables(&twin).map_err(error::map)?;
         Ok(twin)
     }
 
@@ -368,9 +368,9 @@ impl Follower {
     fn update_forgotten_list(&self) -> Result<(), StoreError> {
         let (files, path) = (self.options.files(), list::beside(&self.backup.path));
         let mut twin = Db::new(self.backup.open_twin()?);
-        if self.backup.is_named
-            && files.exists(&path)
-            && count_entries(&mut twin)? == count_entries(&mut Db::new(self.backup.open_named()?))?
+        let entries = count_entries(&mut twin)?;
+        let is_listed = self.backup.is_named && files.exists(&path);
+        if entries == Version::ZERO || (is_listed && entries == count_entries(&mut Db::new(self.backup.open_named()?))?)
         {
             return Ok(());
         }

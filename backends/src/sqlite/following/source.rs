@@ -4,7 +4,12 @@
 
 use std::{collections::BTreeSet, ops::ControlFlow};
 
-use dacapo_core::{Event, Position, personal, store::StoreError, timer};
+use dacapo_core::{
+    Event, Position,
+    personal::{self, Expiry},
+    store::StoreError,
+    timer,
+};
 use rusqlite::{Connection, OptionalExtension as _, Params, Row, types::ValueRef};
 
 use super::{
@@ -205,9 +210,9 @@ impl Reply<'_> {
     }
 
     fn add_personal(&mut self, event: &Event) -> Result<(), StoreError> {
-        for (part, number) in personal::parts(event).iter().zip(0..) {
-            let id = sqlite::personal::value_id(event.position, number);
-            self.add(Kind::Value, "SELECT * FROM personal_values WHERE id = ?1", [id])?;
+        for (part, index) in personal::parts(event).iter().zip(0..) {
+            let id = sqlite::personal::value_id(event.position, part.number(index));
+            self.add(Kind::Value, &format!("SELECT * FROM {} WHERE id = ?1", sqlite::personal::table_of(id)), [id])?;
             for person in &part.about {
                 let about = "SELECT * FROM personal_about WHERE person = ?1 AND id = ?2";
                 self.add(Kind::About, about, (person.as_str(), id))?;
@@ -220,6 +225,18 @@ impl Reply<'_> {
                     continue;
                 }
                 self.rows.push(Kind::Forgotten, [ValueRef::from(person.as_str())]);
+                if person.as_str() == ALL_VALUES {
+                    self.add_expiry(Expiry { requests: event.position, ..Expiry::default() })?;
+                }
+            }
+        }
+        Expiry::of(event).into_iter().try_for_each(|expiry| self.add_expiry(expiry))
+    }
+
+    fn add_expiry(&mut self, expiry: Expiry) -> Result<(), StoreError> {
+        if schema::version(self.connection)? >= schema::ANNEXES {
+            for id in sqlite::personal::last_expired_ids(expiry) {
+                self.rows.push(Kind::Expired, [ValueRef::Integer(id)]);
             }
         }
         Ok(())

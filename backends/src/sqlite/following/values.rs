@@ -3,11 +3,11 @@
 //! As in a store, values are only appended, and a forgotten one is overwritten where it is. The file lists those in
 //! `erased`, so that its twin finds them. It may be ahead of the backup, so rows may arrive twice.
 
-use dacapo_core::Position;
+use dacapo_core::{Position, personal::annex::Lifetime};
 use rusqlite::{Connection, Result};
 
 use super::wire::Head;
-use crate::sqlite::personal;
+use crate::sqlite::personal::{self, annexes};
 
 pub(super) fn add_tables(values: &Connection) -> Result<()> {
     values.execute_batch(
@@ -33,8 +33,8 @@ pub(super) fn advance(values: &Connection, head: &Head) -> Result<()> {
 }
 
 pub(super) fn add(values: &Connection, id: i64, salted: &[u8]) -> Result<()> {
-    let added =
-        values.prepare_cached("INSERT OR IGNORE INTO personal_values VALUES (?1, ?2)")?.execute((id, salted))?;
+    let insert = format!("INSERT OR IGNORE INTO {} VALUES (?1, ?2)", personal::table_of(id));
+    let added = values.prepare_cached(&insert)?.execute((id, salted))?;
     // The value was forgotten between its two arrivals, so no row will say whose it was. Erase it here.
     if added == 0 && salted.iter().all(|byte| *byte == 0) {
         erase(values, id)?;
@@ -43,19 +43,24 @@ pub(super) fn add(values: &Connection, id: i64, salted: &[u8]) -> Result<()> {
 }
 
 pub(super) fn erase(values: &Connection, id: i64) -> Result<()> {
-    values
-        .prepare_cached("UPDATE personal_values SET salted = zeroblob(length(salted)) WHERE id = ?1")?
-        .execute([id])?;
+    personal::forget_value(values, id)?;
     values.prepare_cached("INSERT INTO erased (id) VALUES (?1)")?.execute([id]).map(drop)
 }
 
 /// Brings into the twin what only the named file has.
 pub(super) fn catch_up(twin: &Connection, named: &Connection) -> Result<()> {
     let transaction = twin.unchecked_transaction()?;
-    let mut added = named.prepare("SELECT id, salted FROM personal_values WHERE id > ?1 ORDER BY id")?;
-    for row in added.query_map([last_value_id(&head(twin)?)], |row| <(i64, Vec<u8>)>::try_from(row))? {
-        let (id, salted) = row?;
-        add(twin, id, &salted)?;
+    for table in personal::value_tables(named)? {
+        let mut added = named.prepare(&format!("SELECT id, salted FROM {table} WHERE id > ?1 ORDER BY id"))?;
+        for row in added.query_map([last_value_id(&head(twin)?)], |row| <(i64, Vec<u8>)>::try_from(row))? {
+            let (id, salted) = row?;
+            add(twin, id, &salted)?;
+        }
+    }
+    if annexes::has_tables(named)? {
+        for lifetime in Lifetime::ALL {
+            annexes::last_expired(named, lifetime)?.into_iter().try_for_each(|id| annexes::expire(twin, id))?;
+        }
     }
     let known: i64 = twin.query_row("SELECT coalesce(max(number), 0) FROM erased", [], |row| row.get(0))?;
     let mut erased = named.prepare("SELECT id FROM erased WHERE number > ?1 ORDER BY number")?;
@@ -69,7 +74,9 @@ pub(super) fn catch_up(twin: &Connection, named: &Connection) -> Result<()> {
 /// Removes the values of events after `head`.
 pub(super) fn truncate(values: &Connection, head: &Head) -> Result<()> {
     let transaction = values.unchecked_transaction()?;
-    values.execute("DELETE FROM personal_values WHERE id > ?1", [last_value_id(head)])?;
+    for table in personal::value_tables(values)? {
+        values.execute(&format!("DELETE FROM {table} WHERE id > ?1"), [last_value_id(head)])?;
+    }
     values.execute("UPDATE backup SET position = ?1, log = ?2, hash = ?3", (head.position, head.log, &head.hash))?;
     transaction.commit()?;
     // Deleting moves rows, which may leave copies of them that a later erasure would not reach.

@@ -140,11 +140,13 @@ pub(super) enum Kind {
     Value = 14,
     About = 15,
     Forgotten = 16,
+    /// The annexes up to an id have expired.
+    Expired = 17,
 }
 
 impl Kind {
     /// In the order of their numbers.
-    const ALL: [Self; 17] = [
+    const ALL: [Self; 18] = [
         Self::Name,
         Self::Correlation,
         Self::Key,
@@ -162,6 +164,7 @@ impl Kind {
         Self::Value,
         Self::About,
         Self::Forgotten,
+        Self::Expired,
     ];
 }
 

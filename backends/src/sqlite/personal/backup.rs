@@ -5,12 +5,12 @@ use std::path::{Path, PathBuf};
 use dacapo_core::{
     Key,
     hooks::Clock as _,
-    personal::Change,
+    personal::{Change, annex::Lifetime},
     store::{Reader as _, Store as _, StoreError},
 };
 use rusqlite::{Connection, OpenFlags};
 
-use super::{delete_securely, has_tables};
+use super::{annexes, delete_securely, has_tables, value_tables};
 use crate::{
     clock::SystemClock,
     personal::{ALL_VALUES, list},
@@ -45,7 +45,7 @@ pub fn values_beside(backup: &Path) -> PathBuf {
 }
 
 /// Moves the personal values out of a finished copy that nobody has open, into a file beside `backup`, the name that
-/// the copy is about to get. A store without personal fields gets no such file.
+/// the copy is about to get. A store with neither personal fields nor annexes gets no such file.
 pub fn move_values_out(copy: &Path, backup: &Path, options: &Options) -> Result<(), StoreError> {
     let (copy, to) = (crate::sqlite::resolve_path(copy, options), values_beside(backup));
     let from = open::connect(&copy, options, OpenFlags::SQLITE_OPEN_READ_WRITE)?;
@@ -67,10 +67,12 @@ pub fn move_values_out(copy: &Path, backup: &Path, options: &Options) -> Result<
              CREATE TABLE personal_values (id INTEGER PRIMARY KEY, salted BLOB NOT NULL) STRICT;",
         )?;
         values.execute("INSERT INTO backup VALUES (?1, ?2)", [end.0 as i64, log_id(&from)?])?;
+        if annexes::has_tables(&from)? {
+            annexes::add_tables(&values)?;
+        }
         copy_values(&from, &values, i64::MAX)?;
         values.execute_batch("COMMIT")?;
-        delete_securely(&from)?;
-        from.execute_batch("DELETE FROM personal_values")
+        delete_values(&from)
     };
     move_out().map_err(error::map)?;
     for path in [&copy, &partial.path] {
@@ -81,13 +83,37 @@ pub fn move_values_out(copy: &Path, backup: &Path, options: &Options) -> Result<
 
 /// Whether the personal values were moved out. Forgetting cannot look like that, since a forgotten value keeps its row.
 fn lacks_values(store: &Connection) -> Result<bool, StoreError> {
-    let lacks = "SELECT EXISTS (SELECT 1 FROM personal_about) AND NOT EXISTS (SELECT 1 FROM personal_values)";
-    Ok(has_tables(store)? && store.query_row(lacks, [], |row| row.get(0)).map_err(error::map)?)
+    let has_row =
+        |table: &str| store.query_row(&format!("SELECT EXISTS (SELECT 1 FROM main.{table})"), [], |row| row.get(0));
+    let lacks = || {
+        for table in value_tables(store)? {
+            if has_row(table)? {
+                return Ok(false);
+            }
+        }
+        Ok(annexes::has_tables(store)? || has_row("personal_about")?)
+    };
+    Ok(has_tables(store)? && lacks().map_err(error::map)?)
 }
 
-/// Refuses to use a backup as a store if its values were moved out: every person would appear to be forgotten.
+/// Whether the log has a value that is neither forgotten nor an annex.
+fn has_had_declared_values(store: &Connection) -> Result<bool, StoreError> {
+    let sql = "SELECT EXISTS (SELECT 1 FROM personal_about WHERE id & 65535 < ?1)";
+    store.query_row(sql, [Lifetime::Secret.part()], |row| row.get(0)).map_err(error::map)
+}
+
+fn delete_values(store: &Connection) -> rusqlite::Result<()> {
+    delete_securely(store)?;
+    value_tables(store)?.iter().try_for_each(|table| store.execute_batch(&format!("DELETE FROM {table}")))
+}
+
+fn mark_as_store(store: &Connection) -> rusqlite::Result<()> {
+    if annexes::has_tables(store)? { annexes::mark_as_store(store) } else { Ok(()) }
+}
+
+/// Refuses to use a backup as a store if values of declared fields were moved out: every person would appear to be forgotten.
 pub(in crate::sqlite) fn check_has_values(store: &Connection, path: &Path) -> Result<(), StoreError> {
-    if !lacks_values(store)? {
+    if !(lacks_values(store)? && has_had_declared_values(store)?) {
         return Ok(());
     }
     let (shown, values) = (path.display(), values_beside(path));
@@ -105,13 +131,17 @@ pub(in crate::sqlite) fn move_values_in(
 ) -> Result<(), StoreError> {
     if how.without_values && has_tables(copy)? {
         // A plain copy of a store still has its values.
-        delete_securely(copy).map_err(error::map)?;
-        return copy.execute_batch("DELETE FROM personal_about; DELETE FROM personal_values").map_err(error::map);
+        let deleted = delete_values(copy).and_then(|()| copy.execute_batch("DELETE FROM personal_about"));
+        return deleted.and_then(|()| mark_as_store(copy)).map_err(error::map);
     }
     if !lacks_values(copy)? {
         return Ok(());
     }
     let path = files::resolve(&how.values.clone().unwrap_or_else(|| values_beside(backup)));
+    if how.values.is_none() && !path.exists() && !has_had_declared_values(copy)? {
+        tracing::warn!("{} is missing, so the backup's recorded requests count as expired", path.display());
+        return mark_as_store(copy).map_err(error::map);
+    }
     let refusal = |why: &str| {
         StoreError::NotAStore(format!(
             "the backup's personal values are in a file of their own, and {} {why}; give that of this backup or of a \
@@ -132,10 +162,30 @@ pub(in crate::sqlite) fn move_values_in(
     let move_in = || {
         delete_securely(copy)?;
         let transaction = copy.unchecked_transaction()?;
+        mark_as_store(&transaction)?;
         copy_values(&values, &transaction, super::value_id(end, u16::MAX))?;
         transaction.commit()
     };
     move_in().map_err(error::map)
+}
+
+/// Lets a reader of a backup see its recorded requests, if its other values are none, and their file is beside it.
+pub(in crate::sqlite) fn read_annexes_beside(reader: &Connection, backup: &Path) -> Result<(), StoreError> {
+    let path = values_beside(backup);
+    let has_annexes = annexes::has_tables(reader).map_err(error::map)?;
+    if !has_annexes || !path.exists() || !lacks_values(reader)? || has_had_declared_values(reader)? {
+        return Ok(());
+    }
+    let log = log_id(reader).map_err(error::map)?;
+    let fits = |values: Connection| {
+        let own_log = values.query_row("SELECT log FROM backup", [], |row| row.get(0));
+        own_log == Ok(log) && annexes::has_tables(&values) == Ok(true)
+    };
+    if !open::reader(&path, &Options::default()).is_ok_and(fits) {
+        tracing::warn!("{} cannot be read, or is of another log; recorded requests count as expired", path.display());
+        return Ok(());
+    }
+    annexes::read_from(reader, &path).map_err(error::map)
 }
 
 /// Replays in the copy of a backup what the lists of forgotten persons have recorded since, and records it if all values
@@ -202,13 +252,18 @@ fn log_id(store: &Connection) -> rusqlite::Result<i64> {
     store.query_row("SELECT time FROM events WHERE position = 1", [], |row| row.get(0))
 }
 
+/// Copies the values up to an id, into the tables that both files have. Expired annexes are left out.
 fn copy_values(from: &Connection, to: &Connection, last_id: i64) -> rusqlite::Result<()> {
-    let mut insert = to.prepare("INSERT INTO personal_values VALUES (?1, ?2)")?;
     // A following backup lists what it has overwritten, and its disk may have lost that write.
     let has_list = from.table_exists(Some("main"), "erased")?;
     let salted =
         if has_list { "iif(id IN (SELECT id FROM erased), zeroblob(length(salted)), salted)" } else { "salted" };
-    let mut select = from.prepare(&format!("SELECT id, {salted} FROM personal_values WHERE id <= ?1 ORDER BY id"))?;
-    let mut rows = select.query_map([last_id], |row| <(i64, Vec<u8>)>::try_from(row))?;
-    rows.try_for_each(|row| insert.execute(row?).map(drop))
+    for (table, _) in value_tables(from)?.into_iter().zip(value_tables(to)?) {
+        let mut insert = to.prepare(&format!("INSERT INTO {table} VALUES (?1, ?2)"))?;
+        let wanted = format!("id <= ?1 AND NOT {}", annexes::IS_EXPIRED);
+        let mut select = from.prepare(&format!("SELECT id, {salted} FROM {table} WHERE {wanted} ORDER BY id"))?;
+        let mut rows = select.query_map([last_id], |row| <(i64, Vec<u8>)>::try_from(row))?;
+        rows.try_for_each(|row| insert.execute(row?).map(drop))?;
+    }
+    Ok(())
 }

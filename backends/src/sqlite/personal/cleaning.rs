@@ -1,4 +1,4 @@
-//! Cleaning removes the traces of forgotten values: older states of their pages in the file, the write-ahead log and the spare.
+//! Cleaning removes the traces of forgotten and expired values: older states of their pages in the file, the write-ahead log and the spare.
 //!
 //! The commit sets a flag that cleaning is due, and the flag is cleared last. Every step can be repeated.
 //! The *spare* is a copy of the write-ahead log beside the store.
@@ -11,7 +11,10 @@ use std::{
     time::Duration,
 };
 
-use dacapo_core::store::{Cleaning, StoreError};
+use dacapo_core::{
+    Position,
+    store::{Cleaning, Query, StoreError},
+};
 
 use crate::{
     personal::{
@@ -27,6 +30,14 @@ use crate::{
 
 /// How long one attempt waits for readers that block it. Commits wait meanwhile.
 const READERS_TIMEOUT: Duration = Duration::from_millis(50);
+
+/// What a process has last written to the list of forgotten persons.
+#[derive(Debug, Clone, Copy)]
+pub(in crate::sqlite) struct ListEnd {
+    /// The list has the log's entries up to here.
+    position: Position,
+    bytes: u64,
+}
 
 impl Db {
     /// Cleans, if that is due.
@@ -71,9 +82,18 @@ impl Db {
             .collect())
     }
 
-    /// Updates the list of forgotten persons. It is written in full, since an earlier attempt may be torn or not synced.
+    /// Updates the list of forgotten persons. If it is as this process has left it, the new entries are appended. Otherwise it is
+    /// written in full, since an earlier attempt may be torn or not synced.
     fn write_list(&mut self, files: &dyn Files, path: &Path) -> Result<(), StoreError> {
-        let (own, _) = self.snapshot(|snapshot| list::of_log(|query| snapshot.query(query)))?;
+        let known = self.list_end.take().filter(|end| files.size(path).is_ok_and(|bytes| bytes == end.bytes));
+        let (own, position) = self.snapshot(|snapshot| {
+            let (own, _) = list::of_log_after(known.map(|end| end.position), |query: &Query| snapshot.query(query))?;
+            Ok((own, snapshot.end()?))
+        })?;
+        if own.is_empty() {
+            self.list_end = known;
+            return Ok(());
+        }
         let to_error = |error: io::Error| match error.kind() {
             ErrorKind::NotFound
             | ErrorKind::PermissionDenied
@@ -85,8 +105,14 @@ impl Db {
             )),
             _ => io_error(path, &error),
         };
-        let previous = files.read(path).map_err(to_error)?.unwrap_or_default();
         let own: Vec<String> = own.iter().map(Entry::line).collect();
+        if let Some(ListEnd { bytes, .. }) = known {
+            let lines = own.concat();
+            files.append(path, lines.as_bytes()).map_err(to_error)?;
+            self.list_end = Some(ListEnd { position, bytes: bytes + lines.len() as u64 });
+            return Ok(());
+        }
+        let previous = files.read(path).map_err(to_error)?.unwrap_or_default();
         let known: BTreeSet<&String> = own.iter().collect();
         // Keep the entries that this log does not have, such as those of another log.
         let previous_lines = list::read(&previous).into_iter().flatten().map(|entry| entry.line());
@@ -94,7 +120,9 @@ impl Db {
         let mut content = (others + &own.concat()).into_bytes();
         // Overwriting does not shorten the file, so empty lines cover the rest of it.
         content.resize(content.len().max(previous.len()), b'\n');
-        files.overwrite(path, &content).map_err(to_error)
+        files.overwrite(path, &content).map_err(to_error)?;
+        self.list_end = Some(ListEnd { position, bytes: content.len() as u64 });
+        Ok(())
     }
 
     /// Wipes the write-ahead log, the spare and leftover backups. Returns false if readers block that.

@@ -58,6 +58,10 @@ impl Head {
         if self.stored.is_some_and(|stored| self.version.0 - stored.0 < LAG) {
             return Ok(());
         }
+        self.write(connection, key)
+    }
+
+    fn write(&mut self, connection: &Connection, key: &Key) -> Result<(), StoreError> {
         let is_new = self.stored.is_none();
         self.stored = Some(self.version);
         let (version, position, by_type) = (self.version.0 as i64, self.position.0 as i64, encode(&self.by_type));
@@ -78,6 +82,26 @@ impl Head {
         .map(drop)
         .map_err(error::map)
     }
+}
+
+/// Makes a key's row fit its events again, after the last ones were deleted. A key without events loses its row.
+pub(in crate::sqlite) fn rewrite_row(connection: &Connection, key: &Key) -> Result<(), StoreError> {
+    let read = || {
+        let mut head = Head::new(connection.query_row(
+            "DELETE FROM keys WHERE key = ?1 RETURNING id",
+            [key.as_str()],
+            |row| row.get(0),
+        )?);
+        let mut events =
+            connection.prepare("SELECT position, version, type FROM events WHERE key = ?1 ORDER BY version")?;
+        for event in events.query_map([head.number], |row| <(i64, i64, i64)>::try_from(row))? {
+            let (position, version, event_type) = event?;
+            head.advance(Position(position as u64), Version(version as u64), event_type);
+        }
+        Ok(head)
+    };
+    let mut head = read().map_err(error::map)?;
+    if head.version == Version::ZERO { Ok(()) } else { head.write(connection, key) }
 }
 
 /// The writing connection's cache of heads. A head that is not in it is read again.

@@ -99,3 +99,47 @@ fn only_a_fork_that_may_replace_the_original_has_its_values() {
     assert!(ends(2, here, "restore staging.db --db bus.db").contains("--without-personal"));
     ends(0, here, "restore staging.db --db bus.db --without-personal");
 }
+
+#[test]
+fn a_restore_that_loses_nothing_gives_the_same_log() {
+    let scratch = Scratch::new("forget-same-log");
+    let here = scratch.path();
+    ends(0, here, "personal Named name --db bus.db");
+    ends(0, here, "token new former --read --db bus.db --output former.token");
+    let bus = process::bus(here);
+    let named =
+        |user: &str| publish(&bus, [user, "Named", user], &json!({ "name": format!("Name of {user}") }).to_string());
+    named("user-1");
+    ends(0, here, &format!("backup --bus {} -o monday.db", bus.url));
+    named("user-2");
+    for command in ["forget user-1", "token revoke former"] {
+        ends(0, here, &format!("{command} --bus {}", bus.url));
+    }
+    named("user-3");
+    drop(bus);
+    let head = ends(0, here, "verify --db bus.db");
+    ends(0, here, "restore monday.db --db bus.db");
+    ends(0, here, "restore --lost bus.db.before-restore --db bus.db");
+    assert_eq!(ends(0, here, "verify --db bus.db").rsplit(' ').next(), head.rsplit(' ').next());
+    assert_eq!(holders(here, "Name of user-1"), ["monday.db.personal"]);
+}
+
+#[test]
+fn a_finished_call_goes_with_the_person_whose_event_has_caused_it_and_an_open_one_is_named() {
+    let scratch = Scratch::new("forget-calls");
+    let here = scratch.path();
+    let bus = process::bus(here);
+    ends(0, here, &format!("personal Named name --bus {}", bus.url));
+    publish(&bus, ["named", "Named", "user-1"], r#"{"name":"Lovelace"}"#);
+    let add = |id: &str, event_type: &str, (cause, source): (&str, &str), data: serde_json::Value| {
+        let event =
+            json!({"id": id, "type": event_type, "key": "mail-7", "causation": cause, "source": source, "data": data});
+        assert_eq!(bus.ask("POST", "/v1/events", &event.to_string()).0, 200);
+    };
+    add("call", "CallRequested.shop.post", ("named", "shop"), json!({"call": {"request": {"path": "/Foxglove"}}}));
+    let forget = format!("forget user-1 --bus {}", bus.url);
+    assert!(ends(3, here, &forget).contains("a call that has no response yet"));
+    add("done", "Posted", ("call", "shop.post"), json!({"status": 200, "body": "Kept", "headers": {"at": "Larkspur"}}));
+    ends(0, here, &forget);
+    assert_eq!(["Foxglove", "Larkspur", "Kept"].map(|text| holders(here, text).is_empty()), [true, true, false]);
+}

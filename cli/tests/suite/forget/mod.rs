@@ -8,6 +8,7 @@ mod following;
 mod leftovers;
 mod postgres;
 mod prefixes;
+mod requests;
 mod simulated;
 
 use std::{fs, path::Path, thread, time::Duration};

@@ -25,7 +25,11 @@ fn a_person_is_forgotten_in_a_database_and_copies_carry_hashes_and_values_along(
     for (name, user) in ["Lovelace", "Hopper", "Noether"].into_iter().zip(1..) {
         assert_eq!(named(&bus, &format!("e{user}"), user, name), "accepted");
     }
+    server.wait_for("SELECT shown_position = position FROM dacapo_first.lead");
+    ends(0, here, &format!("copy --from {store}first --to {store}earlier"));
     let said = ends(0, here, &format!("forget user-1 --bus {} --list list", bus.url));
+    ends(0, here, &format!("restore --forgotten list --db {store}earlier"));
+    assert_eq!(values("earlier").trim(), r#""Hopper""Noether""#);
     assert!(said.contains("1 value to delete") && said.contains("dead rows"), "{said}");
     assert_eq!(bus.events("user-1")[0]["data"]["name"], "(forgotten)");
     assert_eq!(bus.events("$personal")[1]["attributes"]["dacapokeys"], r#"["user-1"]"#);

@@ -9,6 +9,7 @@ use std::collections::BTreeSet;
 use dacapo_core::{
     Event, Position, ServiceName, WallTime,
     bookkeeping::REQUEST_ANSWERED,
+    personal::annex,
     recorded::Answered,
     store::{Ended, Query, Reader},
 };
@@ -80,14 +81,11 @@ pub(super) fn list(
                 let at = Position(cursor.0 - written);
                 unanswered.pop_if(|first| *first > at);
                 let view = request.viewed.map_or(at, |viewed| viewed.min(at));
-                decisions.push(Decision {
-                    view,
-                    event: event.position,
-                    is_request: true,
-                    earliest: at,
-                    latest: at,
-                    written,
-                });
+                // A request that has expired cannot be decided again.
+                if event.attributes.get(annex::ABSENCE).is_none() {
+                    let (event, earliest, latest) = (event.position, at, at);
+                    decisions.push(Decision { view, event, is_request: true, earliest, latest, written });
+                }
             } else if is_own && begins_decision_of_client(event) {
                 unanswered.push(event.position);
             }

@@ -30,14 +30,10 @@ impl AnyInstance {
         };
         let open = &self.requests.open[&id];
         let request = self.build_record(&open.request, &ran, &response, open.refused.is_some());
-        let mut answered = RequestAnswered {
-            hash: self.digest_without_secrets(&open.request),
-            status: response.status,
-            body: response.body.clone(),
-            request,
-        };
-        // The ids do not depend on the time, so that a request which is repeated after a restore gets the same ids.
-        let time = answered.request.as_mut().and_then(|record| record.time.take());
+        let hash = self.digest_without_secrets(&open.request);
+        let secret_hash = self.secret_hash(&open.request, &identity, &hash, &response);
+        let answered =
+            RequestAnswered { hash, secret_hash, status: response.status, body: response.body.clone(), request };
         ran.emitted.push(EmittedEvent {
             event_type: EventType::of(REQUEST_ANSWERED),
             key: identity.key.clone(),
@@ -45,21 +41,17 @@ impl AnyInstance {
             first: true,
             explicit: None,
         });
-        let is_tick = self.timers.tick(id, &open.request).is_some();
+        let (is_tick, count) = (self.timers.tick(id, &open.request).is_some(), ran.emitted.len());
+        // An id stays for ever, so it is derived from nothing that can be erased: it would confirm a guess.
         let ids = if is_tick {
             identity.tick_ids(&self.name, &ran.emitted)
         } else if self.personal.book.is_empty() {
-            identity.batch_ids(&self.name, &ran.emitted, &response, ran.emitted.len())
+            // A request that is repeated after a restore gets the same ids.
+            identity.ids_from(&self.name, &(&ran.emitted[..count - 1], response.status), count)
         } else {
-            // An id derived from the content would outlive a forgetting, and let somebody confirm a guess at the values.
             let run = (&self.config.name, self.config.incarnation, self.now.wall, self.input, id);
-            identity.ids_from(&self.name, &run, ran.emitted.len())
+            identity.ids_from(&self.name, &run, count)
         };
-        // The ids are fixed now, so the time goes back into the record.
-        if let (Some(record), Some(emitted), Some(_)) = (&mut answered.request, ran.emitted.last_mut(), time) {
-            record.time = time;
-            emitted.data = dacapo_core::Data::of(&answered);
-        }
         let mut batch = match self.to_batch(&ran, ids) {
             Ok(batch) => batch,
             Err(sentence) => return self.answer_refusal(id, &sentence),
@@ -137,9 +129,9 @@ impl AnyInstance {
                 self.queues.release(Waiter::Request(id));
                 self.runnable.push_back(Waiter::Request(id));
             }
-            // Another run has decided the same at another time, so the log has the response.
+            // Another run has emitted the same events with another record, so the log has the response.
             Some(Receipt::Refused { reason: Refusal::IdHasOtherContent, .. })
-                if self.records_times && !open.had_taken_ids && self.timers.tick(id, &open.request).is_none() =>
+                if !open.had_taken_ids && self.timers.tick(id, &open.request).is_none() =>
             {
                 open.restart();
                 open.had_taken_ids = true;

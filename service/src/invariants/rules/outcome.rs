@@ -89,7 +89,7 @@ impl Skip {
     pub fn words(self) -> &'static str {
         match self {
             Self::IdNotJudged => "it reads an id that is not judged",
-            Self::Forgotten => "a value is forgotten",
+            Self::Forgotten => "a value is forgotten, or the request has expired",
             Self::LeftOut => "a part of the request is not recorded",
             Self::UnknownTime => "the time of the decision is not known",
             Self::FormerState => "it may need a former state",

@@ -152,7 +152,9 @@ fn has_full_turn(scenario: &dyn Scenario, seed: u64) -> bool {
 }
 
 fn changes_outcomes(kind: Family) -> bool {
-    kind.is_of_outsides() || kind.is_of_deadlines() || matches!(kind, Family::RollingUpdate | Family::PersonForgotten)
+    kind.is_of_outsides()
+        || kind.is_of_deadlines()
+        || matches!(kind, Family::RollingUpdate | Family::PersonForgotten | Family::RequestsExpire)
 }
 
 /// Whether services can notice faults of this kind. To a service, most other kinds are only a longer wait.

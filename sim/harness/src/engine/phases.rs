@@ -23,7 +23,8 @@ pub fn judge(scenario: &dyn Scenario, plan: &Plan) -> Judge {
     let has_calls = !scenario.calls().is_empty();
     let with_operators = |judge: Judge| {
         let judge = judge.judging_handlers().judging_pauses(plan.pauses_service()).judging_keys(has_calls);
-        judge.judging_untried_calls(has_calls && !trusts_bus).judging_forgettings(plan.forgets_persons())
+        let judge = judge.judging_untried_calls(has_calls && !trusts_bus);
+        judge.judging_forgettings(plan.forgets_persons()).judging_expiry(plan.retention())
     };
     if plan.is_of_cluster() {
         return with_operators(Judge::of_cluster(&plan.settings.limits, properties()));

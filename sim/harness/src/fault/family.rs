@@ -203,6 +203,8 @@ families! {
     OutsideBreaksOff = "outside-breaks-off",
     /// An administrator forgets persons, and instances fold their keys again. It needs personal fields, and comes only on request.
     PersonForgotten = "person-forgotten",
+    /// Recorded requests expire within milliseconds, so that retries get 409. Only the bank has it unasked.
+    RequestsExpire = "requests-expire",
 }
 
 impl Family {

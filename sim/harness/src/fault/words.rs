@@ -126,6 +126,7 @@ impl Harm {
                 format!("{share_permille} in 1000 responses to calls break off")
             }
             Self::PersonForgotten {} => "an administrator forgets persons".to_owned(),
+            Self::RequestsExpire { after_us } => format!("recorded requests expire after {} ms", after_us / 1_000),
             Self::Hostile {} => "hostile client".to_owned(),
             Self::Follower { crashes_permille } => format!("follower that crashes in {crashes_permille} of 1000 steps"),
             Self::Backup { room_bytes, syncs_fail_permille, reads_fail_permille } => {

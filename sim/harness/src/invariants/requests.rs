@@ -18,6 +18,7 @@ use dacapo_core::{
     Event, Position, Timestamp, WallTime,
     bookkeeping::is_bookkeeping,
     details::is_safe,
+    recorded::ExpiredRepeat,
     timer,
     trace::{Record, What},
     uri::decoded,
@@ -108,6 +109,10 @@ impl Requests {
             }
             // A timeout, throttling or a server error leaves the outcome unknown, so such a response is not judged.
             What::OperationAnswered { operation, status, body, .. } if asking::is_known(*status) => {
+                // This response is not the route's.
+                if ExpiredRepeat::read(*status, body).is_some() {
+                    return Vec::new();
+                }
                 let key = self.key_of(*operation);
                 // A reference to a field that no response had is sent unresolved.
                 let Some(sent) = self.sent.get(&key).filter(|it| !it.request.target.contains("${")) else {

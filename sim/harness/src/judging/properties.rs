@@ -97,7 +97,15 @@ fn table() -> Vec<Row> {
         ("services", Always, vec![UPDATE_PARKS_NO_KEY]),
         ("Lua, Rust", Always, promises(of_engines)),
         ("Lua, Rust", Always, promises([cluster::PROMISES, &[&follower_holds_a_commit::PROMISE]].concat())),
-        ("Lua, Rust", Always, promises(vec![&untried_calls::PROMISE, &forgetting_is_obeyed::PROMISE])),
+        (
+            "Lua, Rust",
+            Always,
+            promises(vec![
+                &untried_calls::PROMISE,
+                &forgetting_is_obeyed::PROMISE,
+                &dacapo_properties::requests_expire::PROMISE,
+            ]),
+        ),
         ("Lua, Rust", Always, of_stores),
         ("Lua", Always, words(&handlers::properties())),
         ("Rust", Always, words(&[handlers::of_timers(), handlers::of_read_models()])),

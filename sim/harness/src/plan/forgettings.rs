@@ -1,5 +1,8 @@
-//! Which plans get the fault `person-forgotten`, and which checks cannot judge a run that has lost data.
+//! Which plans get the faults `person-forgotten` and `requests-expire`, and which checks cannot judge a run that has lost data.
 
+use std::time::Duration;
+
+use dacapo_core::personal::Retention;
 use dacapo_properties::{Property, Scenario};
 
 use super::planned::is_planned;
@@ -10,6 +13,17 @@ impl Plan {
     #[doc(hidden)]
     pub fn forgets_persons(&self) -> bool {
         self.faults.iter().any(|fault| matches!(fault.what, Harm::PersonForgotten {}))
+    }
+
+    /// How long the bus keeps recorded requests. With `None` they do not expire, however far time jumps.
+    #[doc(hidden)]
+    pub fn retention(&self) -> Option<Retention> {
+        self.faults.iter().find_map(|fault| match fault.what {
+            Harm::RequestsExpire { after_us } => {
+                Some(Retention { requests: Some(Duration::from_micros(after_us.max(1))) })
+            }
+            _ => None,
+        })
     }
 
     /// The scenario's properties for a run of this plan.
@@ -40,14 +54,15 @@ pub(super) fn has_personal_fields(scenario: &dyn Scenario) -> bool {
     !scenario.personal_fields().is_empty() || scenario.services().iter().any(|it| it.sample().has_personal_fields())
 }
 
-/// Takes the fault out of a drawn plan that cannot have it: one with a store of an older schema, with faults that make copies
+/// Takes both faults out of a drawn plan that cannot have them: one with a store of an older schema, with faults that make copies
 /// of the store, or with a disk that lies or rots.
 #[doc(hidden)]
 pub fn fit(plan: &mut Plan) {
     use Family as F;
     let copies = [F::Restore, F::Follower, F::Backup, F::BackupCutShort, F::Cluster];
     if plan.settings.older.is_some() || plan.mask.keys().any(|kind| copies.contains(kind) || kind.is_destructive()) {
-        plan.mask.remove(&F::PersonForgotten);
-        plan.faults.retain(|fault| fault.family != F::PersonForgotten);
+        let erases = |family: Family| matches!(family, F::PersonForgotten | F::RequestsExpire);
+        plan.mask.retain(|family, _| !erases(*family));
+        plan.faults.retain(|fault| !erases(fault.family));
     }
 }

@@ -28,7 +28,20 @@ pub fn is_distinctive(secret: &str) -> bool {
     let is_all = |is: fn(&u8) -> bool| secret.as_bytes().iter().all(is);
     let is_word_or_number =
         secret.len() < 2 * SECRET_BYTES_MIN && (is_all(u8::is_ascii_lowercase) || is_all(u8::is_ascii_digit));
-    secret.len() >= SECRET_BYTES_MIN && !is_word_or_number && !secret.starts_with('/')
+    secret.len() >= SECRET_BYTES_MIN && !is_word_or_number && !is_path(secret)
+}
+
+/// Whether a value names a file, as `/run/secrets/db` does. A random secret may begin with a slash too.
+fn is_path(value: &str) -> bool {
+    let is_plain = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || b"/._-".contains(&byte);
+    value.strip_prefix('/').is_some_and(|rest| rest.contains(['/', '.']) && rest.bytes().all(is_plain))
+}
+
+/// Whether a value only refers to a secret, as `$TOKEN`, `${token}` and `$(cat file)` do.
+fn is_reference(value: &str) -> bool {
+    let is_name =
+        |name: &str| name.bytes().all(|byte| byte.is_ascii_uppercase() || byte.is_ascii_digit() || byte == b'_');
+    value.strip_prefix('$').is_some_and(|rest| rest.starts_with(['{', '(']) || is_name(rest))
 }
 
 /// The secrets in a variable: its whole value, or the password and the tokens of a URL.
@@ -44,7 +57,7 @@ pub fn of_variable(name: &str, value: &str) -> Vec<String> {
     let is_key = last_word == "key" && value.contains(char::is_numeric);
     let is_token = is_distinctive(value) && (is_secret(name) || is_key);
     let names_password = last_word.contains("pass") || last_word == "secret";
-    let is_password = names_password && value.len() >= SECRET_BYTES_MIN && !value.starts_with('/');
+    let is_password = names_password && value.len() >= SECRET_BYTES_MIN && !is_path(value);
     if is_token || is_password {
         all.push(value.to_owned());
     }
@@ -273,5 +286,7 @@ mod tests {
     fn a_command_line_loses_its_secrets_and_keeps_their_names() {
         let line = "--test 'TOKEN=k7q2m9x4 curl -d password=password app'";
         assert_eq!(masked_flags(line), "--test 'TOKEN=*** curl -d password=*** app'");
+        let line = "--variable a:DB_PASSWORD=$ecret77 --variable a:API_KEY=/Xk9+ab/Q7 --variable a:TOKEN=$TOKEN";
+        assert_eq!(masked_flags(line), line.replace("$ecret77", MASK).replace("/Xk9+ab/Q7", MASK));
     }
 }

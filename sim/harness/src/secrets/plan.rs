@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::{find, is_distinctive, is_secret, is_secret_column, of_variable};
+use super::{find, is_distinctive, is_path, is_reference, is_secret, is_secret_column, of_variable};
 use crate::plan::{Piece, Plan, Trial, TrialRequest};
 
 /// At most this many secrets from rows are masked wherever they appear. The others are masked by the names of their columns.
@@ -62,7 +62,7 @@ pub fn of_flags(line: &str) -> BTreeSet<String> {
             all.extend(of_variable(pair[0], pair[1]));
         }
     }
-    all.retain(|value| !value.starts_with(['$', '/']));
+    all.retain(|value| !is_reference(value) && !is_path(value));
     all
 }
 

@@ -98,7 +98,11 @@ fn serve() -> Result<(), Box<dyn Error>> {
             listener: server::tcp(TcpListener::bind(("0.0.0.0", PORT)).await?),
             port: Arc::new(WitnessedStore::new(store, doubtful, parked_tx)),
             world: World { hooks: Arc::new(SupervisorHooks), ..system::world(cast::bus()) },
-            config: ServerConfig { planted: bug.map_or(Planted::NONE, Planted::bug), ..ServerConfig::default() },
+            config: ServerConfig {
+                retention: None,
+                planted: bug.map_or(Planted::NONE, Planted::bug),
+                ..ServerConfig::default()
+            },
             shutdown,
         };
         Ok(server::serve_naming_peers(parts).await?)

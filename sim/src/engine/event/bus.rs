@@ -317,7 +317,8 @@ impl BusProcess {
         self.clients.durable = recovered.position;
         self.began_us = run_state.now_us;
         let config = bus::Config { limits: self.config.limits.clone(), planted: self.config.planted, record: true };
-        self.bus = Some(Bus::new(config, recovered, run_state.clock(self.host)).with_commit_wait());
+        let bus = Bus::new(config, recovered, run_state.clock(self.host)).with_commit_wait();
+        self.bus = Some(self.config.retention.into_iter().fold(bus, Bus::with_retention));
         self.state = State::Running;
     }
 
