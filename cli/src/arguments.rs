@@ -335,6 +335,7 @@ pub(crate) struct NewArguments {
 /// `events`
 #[derive(Debug, Args)]
 #[command(after_help = dacapo_reporting::filter::HELP)]
+#[expect(clippy::struct_excessive_bools, reason = "each is a flag")]
 pub(crate) struct EventsArguments {
     /// Conditions; an event must match all of them
     #[arg(value_name = "FILTER")]

@@ -141,7 +141,9 @@ impl<'a> ReadFilter<'a> {
     /// Removes the events that the reader may not see, and records that it has read the others.
     pub(super) fn show(&self, events: &mut Vec<Arc<Event>>) {
         events.retain(|event| self.shows(event));
-        events.iter_mut().for_each(|event| self.withhold_request(event, self.asks_for_requests));
+        for event in events.iter_mut() {
+            self.withhold_request(event, self.asks_for_requests);
+        }
         self.record(&self.reader(), events.iter());
     }
 

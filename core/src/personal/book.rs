@@ -120,6 +120,7 @@ impl Book {
     }
 
     /// A book with only the declarations of this one.
+    #[must_use]
     pub fn declarations(&self) -> Self {
         Self { rules: self.rules.clone(), timer_paths: self.timer_paths.clone(), ..Self::default() }
     }

@@ -95,7 +95,7 @@ fn the_digest_of_a_request_says_nothing_about_its_secrets() {
     {
         assert_eq!(service.ask_once(key, "POST", "/users", body).0, 409);
     }
-    let answers = bus.ask("GET", "/v1/events?type=RequestAnswered", "").1;
+    let answers = bus.ask("GET", "/v1/events?type=RequestAnswered&requests=true", "").1;
     let [a, b, c] = [0, 1, 2].map(|n| answers["events"][n]["data"]["hash"].as_str().expect("is kept"));
     assert!(a == b && a != c, "{answers}");
     assert_eq!(service.ask_once("a", "POST", "/users", r#"{"n":1,"pin":"4711"}"#).0, 409);

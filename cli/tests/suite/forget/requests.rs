@@ -76,7 +76,8 @@ fn contents_are_shown_on_request_and_expire_in_the_store_its_follower_and_new_ba
         let shows = |more: &str| ends(0, &here, &format!("events --json {source}{more}")).contains("Foxglove");
         assert_eq!([shows(""), shows(" --requests")], [false, true]);
     }
-    assert!(!ends(0, &here, "export bus.db --format jsonl").contains("Foxglove"));
+    ends(0, &here, "export bus.db -o log.jsonl");
+    assert!(!holders(&here, "Foxglove").contains(&"log.jsonl".to_owned()));
     ends(0, &here, &format!("backup --bus {} -o ../restored/monday.db", bus.url));
     assert_eq!(holders(&restored, "Foxglove"), ["monday.db.personal"]);
     assert!(ends(0, &restored, "events --json --requests --db monday.db").contains("Foxglove"));
@@ -111,7 +112,7 @@ fn a_token_sees_the_requests_of_its_own_service_or_those_without_secrets() {
     let scratch = Scratch::new("requests-tokens");
     let here = scratch.path();
     visit(&wallet(here, &process::bus(here)));
-    let rights = [("own", "--service wallet"), ("other", "--service mail"), ("reader", "--read")];
+    let rights = [("own", "--service wallet"), ("other", "--service mail"), ("reader", "--read"), ("ops", "--administer")];
     for (name, rights) in rights {
         ends(0, here, &format!("token new {name} {rights} --db bus.db --output {name}.token"));
     }
@@ -120,7 +121,7 @@ fn a_token_sees_the_requests_of_its_own_service_or_those_without_secrets() {
         let said = ends(0, here, &format!("events --json --requests --bus {} --token-file {name}.token", bus.url));
         ["Foxglove", "Wisteria"].map(|value| said.contains(value))
     });
-    assert_eq!(seen, [[true, true], [false, false], [true, false]]);
+    assert_eq!(seen, [[true, true], [false, false], [true, false], [true, true]]);
 }
 
 #[test]
