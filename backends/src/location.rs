@@ -9,10 +9,12 @@ use std::{
     path::Path,
 };
 
+use dacapo_core::{Event, personal::annex};
 use dacapo_core::{
     Position, Term,
     store::{Completion, Found, LookUp, Page, Query, QueryPage, Read, Reader, StoreError},
 };
+use std::sync::Arc;
 
 pub use self::spelling::without_passwords;
 use crate::{
@@ -64,7 +66,21 @@ pub fn shown(location: &Path) -> String {
 ///
 /// For a database it shows only what no failover can lose, and reads from a replica if one keeps up.
 #[derive(Debug)]
-pub struct StoreReader(pub(crate) AnyReader);
+pub struct StoreReader {
+    pub(crate) store: AnyReader,
+    requests: Requests,
+}
+
+/// What a reader shows of the contents of recorded requests.
+#[derive(Debug, Clone, Copy)]
+pub enum Requests {
+    /// All, as rules and rehearsals need them.
+    Whole,
+    /// All but their secrets.
+    Masked,
+    /// Nothing.
+    Withheld,
+}
 
 #[derive(Debug)]
 pub(crate) enum AnyReader {
@@ -76,7 +92,7 @@ pub(crate) enum AnyReader {
 /// Forwards a method call to the SQLite or PostgreSQL reader inside a `StoreReader`.
 macro_rules! either {
     ($self:ident.$($call:tt)*) => {
-        match &mut $self.0 {
+        match &mut $self.store {
             AnyReader::File(reader) => reader.$($call)*,
             #[cfg(feature = "postgres")]
             AnyReader::Postgres(reader) => reader.$($call)*,
@@ -94,27 +110,54 @@ impl StoreReader {
         #[cfg(feature = "postgres")]
         if let Some(address) = address(location)? {
             let store = Blocking::open(async move { Postgres::open_existing(&address).await })?;
-            return Ok(Self(AnyReader::Postgres(store.seeing(Sight::Replica))));
+            return Ok(Self { store: AnyReader::Postgres(store.seeing(Sight::Replica)), requests: Requests::Whole });
         }
         let reader = SqliteReader::open_read_only(file(location)?)?;
         if let Err(StoreError::NotAStore(reason)) = reader.check_has_values() {
             tracing::warn!("personal values are shown as forgotten: {reason}");
         }
-        Ok(Self(AnyReader::File(reader)))
+        Ok(reader.into())
     }
 
     /// Fails for a backup whose personal values are in a separate file.
     pub(crate) fn check_has_values(&self) -> Result<(), StoreError> {
-        match &self.0 {
+        match &self.store {
             AnyReader::File(reader) => reader.check_has_values(),
             #[cfg(feature = "postgres")]
             AnyReader::Postgres(_) => Ok(()),
         }
     }
 
+    /// Fails for a backup whose recorded requests are in a file that is missing.
+    pub(crate) fn check_has_requests(&self) -> Result<(), StoreError> {
+        match &self.store {
+            AnyReader::File(reader) => reader.check_has_requests(),
+            #[cfg(feature = "postgres")]
+            AnyReader::Postgres(_) => Ok(()),
+        }
+    }
+
+    /// Sets what it shows of recorded requests from now on.
+    pub const fn show(&mut self, requests: Requests) {
+        self.requests = requests;
+    }
+
+    fn conceal<'a>(&self, events: impl IntoIterator<Item = &'a mut Arc<Event>>) {
+        let concealed = match self.requests {
+            Requests::Whole => return,
+            Requests::Masked => annex::masked,
+            Requests::Withheld => annex::withheld,
+        };
+        for event in events {
+            if let Some(concealed) = concealed(event) {
+                *event = Arc::new(concealed);
+            }
+        }
+    }
+
     /// See [`mode`].
     pub(crate) fn mode(&self) -> u32 {
-        match &self.0 {
+        match &self.store {
             AnyReader::File(reader) => reader.path().map_or(0o666, mode),
             #[cfg(feature = "postgres")]
             AnyReader::Postgres(_) => 0o600,
@@ -123,7 +166,7 @@ impl StoreReader {
 
     /// Reads a consistent snapshot of the store's state apart from its log: term, services and lanes.
     pub fn standing(&mut self) -> Result<Standing, StoreError> {
-        match &mut self.0 {
+        match &mut self.store {
             AnyReader::File(reader) => reader.standing(),
             #[cfg(feature = "postgres")]
             AnyReader::Postgres(reader) => reader.ask(Postgres::standing),
@@ -139,7 +182,7 @@ impl StoreReader {
         if visible_end >= position {
             return Ok(None);
         }
-        let end = match &mut self.0 {
+        let end = match &mut self.store {
             AnyReader::File(_) => visible_end,
             #[cfg(feature = "postgres")]
             AnyReader::Postgres(reader) => {
@@ -164,7 +207,7 @@ impl StoreReader {
 
 impl From<SqliteReader> for StoreReader {
     fn from(reader: SqliteReader) -> Self {
-        Self(AnyReader::File(reader))
+        Self { store: AnyReader::File(reader), requests: Requests::Whole }
     }
 }
 
@@ -179,15 +222,23 @@ pub(crate) fn file(location: &Path) -> Result<&Path, StoreError> {
 
 impl Reader for StoreReader {
     fn look_up(&mut self, look_up: &LookUp) -> Result<Found, StoreError> {
-        either!(self.look_up(look_up))
+        let mut found = either!(self.look_up(look_up))?;
+        self.conceal(found.ids.values_mut());
+        Ok(found)
     }
 
     fn read(&mut self, read: &Read) -> Result<Page, StoreError> {
-        either!(self.read(read))
+        let mut page = either!(self.read(read))?;
+        if let Page::Key { events, .. } | Page::Log { events, .. } = &mut page {
+            self.conceal(events);
+        }
+        Ok(page)
     }
 
     fn query(&mut self, query: &Query) -> Result<QueryPage, StoreError> {
-        either!(self.query(query))
+        let mut page = either!(self.query(query))?;
+        self.conceal(&mut page.events);
+        Ok(page)
     }
 
     fn completions(&mut self, positions: &[Position]) -> Result<Vec<Completion>, StoreError> {

@@ -20,6 +20,7 @@ use std::{
 };
 
 use dacapo_backends::clock::SystemClock;
+use dacapo_core::personal::annex;
 use dacapo_core::{
     Event, EventType, Position, WallTime,
     bookkeeping::REQUEST_ANSWERED,
@@ -400,6 +401,9 @@ fn read_records(source: &mut Source, page: &QueryPage, end: Position) -> Result<
         }
         events.append(&mut further);
         limit = PAGE_EVENTS_MAX;
+    }
+    if let Some(hidden) = events.iter().find(|it| it.attributes.get(annex::ABSENCE) == Some(annex::WITHHELD)) {
+        return Err(Error::WithheldRequest(hidden.position));
     }
     let mut records = RecordedRequest::all_in(&events);
     records.retain(|record| record.first <= last.position);

@@ -97,6 +97,12 @@ pub enum Error {
         "only a part of the log can be seen, since the event at position {0} is hidden; use a token that may read all types"
     )]
     Partial(Position),
+    /// The token may not see the contents of the recorded request at this position, which rules need.
+    #[error(
+        "rules cannot be judged, since the token may not see the request at position {0}, which has a secret; read the \
+         store, or use a token made with --administer"
+    )]
+    WithheldRequest(Position),
     /// The token may read only some types.
     #[error("only a part of the log can be seen, since the token is limited to types; use one made with --read")]
     LimitedToken,
@@ -115,7 +121,7 @@ impl Error {
     pub fn is_of_token(&self) -> bool {
         match self {
             Self::Bus(error) => matches!(**error, ClientError::Answered { status: 401 | 403, .. }),
-            error => matches!(error, Self::Partial(_) | Self::LimitedToken),
+            error => matches!(error, Self::Partial(_) | Self::WithheldRequest(_) | Self::LimitedToken),
         }
     }
 

@@ -42,6 +42,9 @@ pub struct Recorded {
     /// What was not recorded: the names of secret fields, or [`Self::BODY`].
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub left_out: Vec<String>,
+    /// The fields of the response that the service has declared secret.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub secret_fields: Vec<String>,
     /// The states that were read.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub read: BTreeMap<Key, Version>,

@@ -42,44 +42,93 @@ pub fn possible_names(text: &str) -> impl Iterator<Item = &str> {
     text.split(|it: char| !it.is_alphanumeric() && !"_-".contains(it))
 }
 
-/// Replaces the secrets in a field, at any depth. Adds the names of the fields that had one to `found`.
-pub(crate) fn mask(name: &str, value: &mut Value, found: &mut Vec<String>) {
-    match value {
-        Value::Null | Value::Bool(_) => return,
-        _ if is_secret_name(name) => *value = PLACEHOLDER.into(),
-        Value::Object(members) => return members.iter_mut().for_each(|(name, member)| mask(name, member, found)),
-        Value::Array(items) => return items.iter_mut().for_each(|item| mask(name, item, found)),
-        // A mistyped number passes no check, and is nearly as telling.
-        _ if names_an_account(name) => *value = PLACEHOLDER.into(),
-        Value::Number(number) if number.as_u64().is_some_and(is_card_number) => *value = PLACEHOLDER.into(),
-        Value::Number(_) => return,
-        Value::String(text) => match without_accounts(text) {
-            Some(masked) => *text = masked,
-            None => return,
-        },
-    }
-    if !found.iter().any(|known| known == name) {
-        found.push(name.to_owned());
-    }
+/// Replaces secrets with [`PLACEHOLDER`].
+pub(crate) struct Mask<'a> {
+    /// Whether it spares what rules and rehearsals need, and what may be stored for a day: IBANs, and numbers of JSON.
+    is_for_store: bool,
+    /// The further fields that a service has named.
+    declared: &'a [String],
+    /// The names of the fields that had a secret.
+    pub(crate) fields: Vec<String>,
+    /// The texts that were replaced.
+    pub(crate) values: Vec<String>,
 }
 
-/// The body of a response without its secrets. `None` if it has none.
-pub(crate) fn masked_body(body: &str) -> Option<String> {
-    let Ok(mut value) = serde_json::from_str(body) else {
-        return if possible_names(body).any(is_secret_name) {
-            Some(PLACEHOLDER.into())
-        } else {
-            without_accounts(body)
+impl<'a> Mask<'a> {
+    /// Replaces every secret, also those in the `declared` fields.
+    pub(crate) const fn for_output(declared: &'a [String]) -> Self {
+        Self { is_for_store: false, declared, fields: Vec::new(), values: Vec::new() }
+    }
+
+    /// Replaces what is never stored: passwords, tokens and card numbers.
+    pub(crate) const fn for_store() -> Self {
+        Self { is_for_store: true, declared: &[], fields: Vec::new(), values: Vec::new() }
+    }
+
+    /// Replaces the secrets in a field, at any depth.
+    pub(crate) fn field(&mut self, name: &str, value: &mut Value) {
+        let masked = match value {
+            Value::Null | Value::Bool(_) => return,
+            _ if self.is_secret(name) => PLACEHOLDER.to_owned(),
+            Value::Object(members) => return members.iter_mut().for_each(|(name, member)| self.field(name, member)),
+            Value::Array(items) => return items.iter_mut().for_each(|item| self.field(name, item)),
+            Value::Number(number) if !self.is_for_store && number.as_u64().is_some_and(is_card_number) => {
+                PLACEHOLDER.to_owned()
+            }
+            Value::Number(_) => return,
+            Value::String(text) => match self.without_accounts(text) {
+                Some(masked) => masked,
+                None => return,
+            },
         };
-    };
-    let mut found = Vec::new();
-    mask("", &mut value, &mut found);
-    (!found.is_empty()).then(|| value.to_string())
+        let replaced = std::mem::replace(value, masked.into());
+        self.values.push(replaced.as_str().map_or_else(|| replaced.to_string(), str::to_owned));
+        if !self.fields.iter().any(|known| known == name) {
+            self.fields.push(name.to_owned());
+        }
+    }
+
+    /// The body of a response without its secrets. `None` if it has none.
+    pub(crate) fn body(&mut self, body: &str) -> Option<String> {
+        let Ok(mut value) = serde_json::from_str(body) else {
+            let has_secret = possible_names(body).any(|name| self.is_secret(name));
+            let masked = if has_secret { PLACEHOLDER.into() } else { self.without_accounts(body)? };
+            self.values.push(body.to_owned());
+            return Some(masked);
+        };
+        let before = self.values.len();
+        self.field("", &mut value);
+        (self.values.len() > before).then(|| value.to_string())
+    }
+
+    /// An account counts by its name too, since a mistyped number passes no check, and is nearly as telling.
+    fn is_secret(&self, name: &str) -> bool {
+        let joined = words_of(name).replace(' ', "");
+        let is_account = joined.ends_with("cardnumber") || (!self.is_for_store && joined.ends_with("iban"));
+        is_account || is_secret_name(name) || self.declared.iter().any(|it| it.eq_ignore_ascii_case(name))
+    }
+
+    /// The text without its card numbers and IBANs. `None` if it has none.
+    fn without_accounts(&self, text: &str) -> Option<String> {
+        let bytes = text.as_bytes();
+        let (mut masked, mut copied) = (String::new(), 0);
+        for start in 0..bytes.len() {
+            let may_begin = bytes[start].is_ascii_digit() || (!self.is_for_store && bytes[start].is_ascii_alphabetic());
+            if start < copied || !may_begin || is_inside_word(&bytes[..start]) {
+                continue;
+            }
+            if let Some(length) = account_at(&text[start..]) {
+                masked.extend([&text[copied..start], PLACEHOLDER]);
+                copied = start + length;
+            }
+        }
+        (copied > 0).then(|| masked + &text[copied..])
+    }
 }
 
-fn names_an_account(name: &str) -> bool {
-    let joined = words_of(name).replace(' ', "");
-    joined.ends_with("iban") || joined.ends_with("cardnumber")
+/// The body of a response without its secrets. `declared` are the further fields that its service has named.
+pub fn masked_body(body: &str, declared: &[String]) -> String {
+    Mask::for_output(declared).body(body).unwrap_or_else(|| body.to_owned())
 }
 
 /// Splits a name into lower-case words: `cardPin` and `CARD_PIN` become `card pin`.
@@ -95,21 +144,12 @@ fn words_of(name: &str) -> String {
     words
 }
 
-/// The text without its card numbers and IBANs. `None` if it has none.
-fn without_accounts(text: &str) -> Option<String> {
-    let bytes = text.as_bytes();
-    let (mut masked, mut copied) = (String::new(), 0);
-    for start in 0..bytes.len() {
-        let is_inside_word = start > 0 && is_in_word(bytes[start - 1]);
-        if start < copied || is_inside_word || !bytes[start].is_ascii_alphanumeric() {
-            continue;
-        }
-        if let Some(length) = account_at(&text[start..]) {
-            masked.extend([&text[copied..start], PLACEHOLDER]);
-            copied = start + length;
-        }
+/// Whether a word goes on after these bytes. An abbreviation such as `no.` ends one.
+fn is_inside_word(before: &[u8]) -> bool {
+    match before {
+        [.., letter, b'.'] if letter.is_ascii_alphabetic() => false,
+        _ => before.last().copied().is_some_and(is_in_word),
     }
-    (copied > 0).then(|| masked + &text[copied..])
 }
 
 /// The digits of a fraction, or of an id with dashes, are no number of their own.
@@ -161,9 +201,10 @@ mod tests {
             ("pay with 4111 1111 1111 1111 12/29.", "pay with (secret) 12/29."),
             ("für 5555-5555-5555-4444, 378282246310005.", "für (secret), (secret)."),
             ("to DE02 1203 0000 0000 2020 51 today", "to (secret) today"),
+            ("Card no.4242424242424242", "Card no.(secret)"),
             ("gb82west12345698765432", "(secret)"),
         ] {
-            assert_eq!(without_accounts(text).as_deref(), Some(masked));
+            assert_eq!(Mask::for_output(&[]).without_accounts(text).as_deref(), Some(masked));
         }
         for other in [
             "4111111111111112",
@@ -174,19 +215,20 @@ mod tests {
             "DE03120300000000202051",
             "RR123456785DE",
         ] {
-            assert_eq!(without_accounts(other), None, "{other}");
+            assert_eq!(Mask::for_output(&[]).without_accounts(other), None, "{other}");
         }
     }
 
     #[test]
     fn fields_are_masked_by_name_or_by_form() {
         let mut body = json!({"cardNumber": "4111", "pay": [{"with": 4_111_111_111_111_111_u64, "pin": 7}], "n": 1});
-        let mut found = Vec::new();
-        mask("", &mut body, &mut found);
+        let mut mask = Mask::for_output(&[]);
+        mask.field("", &mut body);
         assert_eq!(body, json!({"cardNumber": "(secret)", "pay": [{"with": "(secret)", "pin": "(secret)"}], "n": 1}));
-        found.sort();
-        assert_eq!(found, ["cardNumber", "pin", "with"]);
-        assert_eq!(masked_body("access_token=abc&type=x").as_deref(), Some(PLACEHOLDER));
-        assert_eq!(masked_body(r#"{"error":"wrong token","has_password":true}"#), None);
+        mask.fields.sort();
+        assert_eq!(mask.fields, ["cardNumber", "pin", "with"]);
+        assert_eq!(masked_body("access_token=abc&type=x", &[]), PLACEHOLDER);
+        assert_eq!(masked_body(r#"{"SSN":7}"#, &["ssn".to_owned()]), r#"{"SSN":"(secret)"}"#);
+        assert_eq!(Mask::for_output(&[]).body(r#"{"error":"wrong token","has_password":true}"#), None);
     }
 }

@@ -9,6 +9,7 @@ use std::{
     sync::Arc,
 };
 
+use dacapo_backends::location::Requests;
 use dacapo_backends::{Standing, StoreReader};
 use dacapo_check::{
     Monitor, Problem,
@@ -18,7 +19,6 @@ use dacapo_core::{
     CorrelationId, Event, EventId, EventType, Key, Position, Version, WallTime,
     bookkeeping::REQUEST_ANSWERED,
     limits::PAGE_EVENTS_MAX,
-    personal::annex,
     recorded::Answered,
     store::{Completion, LaneRecord, Query, QueryPage, Reader as _, StoreError, Taken},
 };
@@ -155,7 +155,8 @@ impl Log {
     /// Opens a store without ever writing to it, whether a bus runs on it or not. The path may be a `postgres://`
     /// address.
     pub fn open(path: &Path) -> Result<Self, StoreError> {
-        let reader = StoreReader::open(path)?;
+        let mut reader = StoreReader::open(path)?;
+        reader.show(Requests::Masked);
         let (scan, monitor, violation, start_time, conflicts) = Default::default();
         Ok(Self { reader, path: path.to_owned(), scan, monitor, violation, start_time, conflicts })
     }
@@ -243,6 +244,21 @@ impl Log {
         Ok(self.start_time.unwrap_or_default())
     }
 
+    /// Sets what it shows of recorded requests. By default their secrets are masked.
+    #[must_use]
+    pub const fn showing(mut self, requests: Requests) -> Self {
+        self.reader.show(requests);
+        self
+    }
+
+    /// Calls `replay` with a reader that masks no secret. It must show none.
+    pub(crate) fn unmasked<T>(&mut self, replay: impl FnOnce(&mut StoreReader) -> T) -> T {
+        self.reader.show(Requests::Whole);
+        let result = replay(&mut self.reader);
+        self.reader.show(Requests::Masked);
+        result
+    }
+
     /// The store itself.
     pub fn reader(&mut self) -> &mut dyn dacapo_core::store::Reader {
         &mut self.reader
@@ -250,13 +266,7 @@ impl Log {
 
     /// Answers a query for a page. The secrets in recorded responses are masked.
     pub fn ask(&mut self, query: &Query) -> Result<QueryPage, StoreError> {
-        let mut page = self.reader.query(query)?;
-        for event in &mut page.events {
-            if let Some(masked) = annex::masked(event) {
-                *event = Arc::new(masked);
-            }
-        }
-        Ok(page)
+        self.reader.query(query)
     }
 
     /// Returns the events that match a filter, which must come from [`Log::ready`].

@@ -37,6 +37,9 @@ pub struct ForkOptions {
 /// [`StoreError::NotAStore`] for what a person can correct, such as a moment that the log does not have.
 pub fn fork(source: &mut Source, target: &Target<'_>, options: &ForkOptions) -> Result<Made, StoreError> {
     source.reader.check_has_values()?;
+    if options.keep_tokens || options.personal {
+        source.reader.check_has_requests()?;
+    }
     let (end, time_at_end) = find_cut(source, &options.at)?;
     let standing = source.reader.standing()?;
     // The book says which fields are personal, and who is forgotten.

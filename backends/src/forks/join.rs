@@ -30,7 +30,7 @@ pub(super) struct PositionMap {
 
 /// Joins two stores. With conflicts, nothing is written. It needs 32 bytes of memory for each event of the two.
 pub fn join(sources: &mut [Source; 2], target: &Target<'_>) -> Result<Result<Made, Conflicts>, StoreError> {
-    sources.iter().try_for_each(|source| source.reader.check_has_values())?;
+    sources.iter().try_for_each(|it| it.reader.check_has_values().and_then(|()| it.reader.check_has_requests()))?;
     for source in sources.iter_mut() {
         if Origin::read(&mut source.reader)?.is_some_and(|it| it.has_placeholders) {
             let why = format!(

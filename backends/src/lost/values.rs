@@ -3,9 +3,14 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use dacapo_core::{
-    Event, Key, WallTime,
-    personal::{self, Book, Change, Salts},
-    store::{Reader, StoreError},
+    Event, EventType, Key, WallTime,
+    bookkeeping::REQUEST_ANSWERED,
+    personal::{
+        self, Book, Change, Salts,
+        annex::{self, Lifetime},
+    },
+    recorded::Answered,
+    store::{Query, Reader, StoreError},
 };
 
 use super::is_same_step;
@@ -29,11 +34,15 @@ pub(super) fn protect(
         }
     }
     let mut book = Book::read(store)?;
+    let gets_annexes = is_export && !has_old_records(store)?;
     for step in events.chunk_by_mut(is_same_step) {
-        if (is_export || !book.is_empty()) && step.iter().all(|event| personal::parts(event).is_empty()) {
+        if (gets_annexes || !book.is_empty()) && step.iter().all(|event| personal::parts(event).is_empty()) {
             book.separate_all(step, &mut salts);
         }
         for event in step {
+            if let Some(expired) = annex::expired_if_withheld(event) {
+                *event = Arc::new(expired);
+            }
             if let Some(hidden) = book.hidden(event) {
                 *event = Arc::new(hidden);
             }
@@ -45,4 +54,12 @@ pub(super) fn protect(
         }
     }
     Ok(())
+}
+
+/// Whether the store's last request has its contents in the log. The later ones then stay so too, and the chain is the former one.
+fn has_old_records(store: &mut dyn Reader) -> Result<bool, StoreError> {
+    let query = Query { types: vec![EventType::of(REQUEST_ANSWERED)], newest_first: true, ..Query::default() };
+    let is_tick = |event: &Event| Answered::of(event).and_then(|it| it.request).is_some_and(|it| it.is_timer());
+    let last = store.query(&query)?.events.into_iter().find(|event| !is_tick(event));
+    Ok(last.is_some_and(|record| Lifetime::of(&record).is_none() && record.attributes.get(annex::ABSENCE).is_none()))
 }

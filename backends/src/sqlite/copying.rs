@@ -17,6 +17,7 @@ const CACHE_KIB: u32 = 128 << 10;
 pub(crate) fn source(path: &Path) -> Result<Source, StoreError> {
     let mut reader = SqliteReader::open_read_only(path)?;
     reader.check_has_values()?;
+    reader.check_has_requests()?;
     let head = {
         let mut db = reader.db.lock();
         db.connection.execute_batch("BEGIN").map_err(error::map)?;
@@ -39,6 +40,11 @@ impl SqliteReader {
             Place::Memory => None,
             Place::File { path, .. } => Some(path),
         }
+    }
+
+    /// Refuses a backup whose recorded requests are in a file that is missing.
+    pub(crate) fn check_has_requests(&self) -> Result<(), StoreError> {
+        self.path().map_or(Ok(()), |path| super::personal::backup::check_has_requests(&self.db.lock().connection, path))
     }
 
     /// Refuses a backup whose personal values are in a file of their own.

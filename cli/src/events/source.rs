@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use anyhow::Context as _;
+use dacapo_backends::location::Requests;
 use dacapo_core::{Event, Position, personal::annex, store::Query};
 use dacapo_picture::run::Run;
 use dacapo_reporting::{
@@ -48,7 +49,8 @@ impl Source {
         } else {
             Log::open(path)
         };
-        let log = log.map_err(store::cli_error)?;
+        let requests = if arguments.requests { Requests::Whole } else { Requests::Masked };
+        let log = log.map_err(store::cli_error)?.showing(requests);
         Ok(Self::Store { log: Box::new(log), shows_requests })
     }
 

@@ -73,7 +73,7 @@ fn bank_services() -> [Code; 3] {
 /// Opens the log of a store, or of a recorded run.
 fn open(store: &Path) -> anyhow::Result<Log> {
     let log = if Run::is_at(store) { Log::of_run(&Run::open(store).map_err(usage)?) } else { Log::open(store) };
-    log.map_err(cli_error)
+    Ok(log.map_err(cli_error)?.showing(dacapo_backends::location::Requests::Whole))
 }
 
 fn cli_error(error: impl Into<PastError>) -> anyhow::Error {

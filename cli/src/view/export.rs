@@ -7,6 +7,7 @@ use std::{
 
 use anyhow::Context as _;
 use dacapo_backends::location;
+use dacapo_backends::location::Requests;
 use dacapo_core::Event;
 use dacapo_picture::{
     detail::PACKETS,
@@ -116,10 +117,12 @@ fn render(terminal: &Terminal, path: &Path, arguments: &ExportArguments, format:
         } else if !run.has_bus() {
             Err(Usage::error("a filter selects events, and a run of programs has none; leave it out"))
         } else {
-            of_log(terminal, Log::of_run(&run)?, arguments, format)
+            of_log(terminal, Log::of_run(&run)?.showing(Requests::Withheld), arguments, format)
         }
     } else {
-        let log = Log::open(path).map_err(|error| Usage::error(store::cli_error(error).to_string()))?;
+        let log = Log::open(path)
+            .map_err(|error| Usage::error(store::cli_error(error).to_string()))?
+            .showing(Requests::Withheld);
         of_log(terminal, log, arguments, format)
     }
 }

@@ -204,7 +204,7 @@ fn a_run_shows_what_writes_demanded_what_was_checked_and_every_way_of_its_money(
         let (run, log) = (format!("{}/run/replay-{SEED}", viewer.url), format!("{}/in/replay-{SEED}", viewer.url));
         let trace = scratch.path().join(format!(".dacapo/runs/replay-{SEED}/trace.jsonl"));
         let trace = std::fs::read_to_string(trace).expect("is recorded");
-        let accepts = |line: &&str| line.contains("AcceptedTransaction") && line.contains("expectation");
+        let accepts = |line: &&str| line.contains(r#""type":"AcceptedTransaction""#) && line.contains("expectation");
         let write: Value = serde_json::from_str(trace.lines().find(accepts).expect("a transfer")).expect("JSON");
         for width in WIDTHS {
             browser.look(width, 900, false).await;

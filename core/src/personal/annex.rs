@@ -22,8 +22,8 @@ use crate::{
     bookkeeping::REQUEST_ANSWERED,
     event::{Data, Event},
     names::{EventType, Key},
-    recorded::Recorded,
-    secrets,
+    recorded::{Answered, Recorded},
+    secrets::{self, Mask},
 };
 
 /// The fields of a record that its annex holds, with commas between them.
@@ -116,23 +116,52 @@ pub fn withheld(event: &Event) -> Option<Event> {
     Some(Event { data: Data::of_separated(SplitData { shown, stored, parts }), attributes, ..event.clone() })
 }
 
-/// The record as a page shows it: without the secrets of its response, and without the digests that could confirm a guess.
+/// The record as a page shows it: without its secrets, and without the digests that could confirm a guess.
 /// `None` if it has no secret.
 pub fn masked(event: &Event) -> Option<Event> {
     parts::values(event).next().filter(|value| value.part == Lifetime::Secret.part())?;
-    let mut data: serde_json::Map<String, Value> = event.data.to().ok()?;
-    data.iter_mut()
-        .filter(|(name, _)| name.ends_with("hash"))
-        .for_each(|(_, digest)| *digest = secrets::PLACEHOLDER.into());
-    if let Some(Value::String(body)) = data.get_mut("body") {
-        *body = secrets::masked_body(body).unwrap_or_else(|| body.clone());
-    }
+    let (data, _) = masked_data(event)?;
     let SplitData { stored, parts, .. } = event.data.separated()?;
     let shown = serde_json::value::to_raw_value(&data).ok()?;
     Some(Event {
         data: Data::of_separated(SplitData { shown, stored: stored.clone(), parts: parts.clone() }),
         ..event.clone()
     })
+}
+
+/// A text about a record, such as the message of a rule, without the secrets of the record's request and response.
+pub fn without_secrets(text: &str, record: &Event) -> String {
+    /// A shorter value would be found in other words and numbers.
+    const BYTES_MIN: usize = 4;
+    let values = masked_data(record).map(|(_, values)| values).unwrap_or_default();
+    let long_values = values.iter().filter(|value| value.len() >= BYTES_MIN);
+    long_values.fold(text.to_owned(), |text, value| text.replace(value, secrets::PLACEHOLDER))
+}
+
+/// The data of a record without its secrets, and those secrets.
+fn masked_data(record: &Event) -> Option<(Value, Vec<String>)> {
+    let declared = Answered::of(record)?.request.unwrap_or_default().secret_fields;
+    let (mut data, mut mask) = (record.data.to::<Value>().ok()?, Mask::for_output(&declared));
+    for digest in ["hash", "secret_hash"] {
+        if let Some(digest) = data.get_mut(digest) {
+            *digest = secrets::PLACEHOLDER.into();
+        }
+    }
+    if let Some(body) = data["body"].as_str().and_then(|body| mask.body(body)) {
+        data["body"] = body.into();
+    }
+    for member in ["/request/parameters", "/request/body"] {
+        if let Some(value) = data.pointer_mut(member) {
+            mask.field("", value);
+        }
+    }
+    Some((data, mask.values))
+}
+
+/// A record from an export that lacks its contents, marked as expired. `None` for any other event.
+pub fn expired_if_withheld(event: &Event) -> Option<Event> {
+    let is_withheld = event.attributes.get(ABSENCE) == Some(WITHHELD);
+    is_withheld.then(|| Event { attributes: event.attributes.set(ABSENCE, Some(EXPIRED)), ..event.clone() })
 }
 
 /// The record after its annex has expired. `None` if it has none, or that has expired before.
@@ -234,12 +263,15 @@ impl Contents {
                 "left_out" => has_secret |= lists_a_secret(value),
                 "parameters" | "body" | "caller" | "key" if value != "null" => {
                     ranges.push(fields::range_of(text, value));
-                    masked.extend(matches!(name, "parameters" | "body").then(|| Masked::of(name, value)).flatten());
+                    if matches!(name, "parameters" | "body") && Mask::for_output(&[]).body(value).is_some() {
+                        has_secret = true;
+                        masked.extend(MaskedMember::of(name, value));
+                    }
                 }
                 _ => {}
             }
         }
-        if let Some(rewritten) = Masked::put_into(text, masked) {
+        if let Some(rewritten) = MaskedMember::put_into(text, masked) {
             return Some(Self { has_secret: true, ..Self::of(&rewritten)? });
         }
         ranges.sort_by_key(|range| range.start);
@@ -249,28 +281,28 @@ impl Contents {
 
 fn is_response_with_secret(member: &str) -> bool {
     let text = serde_json::from_str::<String>(member);
-    secrets::masked_body(text.as_deref().unwrap_or(member)).is_some()
+    Mask::for_output(&[]).body(text.as_deref().unwrap_or(member)).is_some()
 }
 
 fn lists_a_secret(left_out: &str) -> bool {
     serde_json::from_str::<Vec<String>>(left_out).is_ok_and(|names| names.iter().any(|name| name != Recorded::BODY))
 }
 
-/// The parameters or the body of a request, in which the bus has found secrets.
-struct Masked {
+/// The parameters or the body of a request, in which the bus has found secrets that are never stored.
+struct MaskedMember {
     member: String,
     value: Value,
     /// The names of the fields that had them.
     found: Vec<String>,
 }
 
-impl Masked {
+impl MaskedMember {
     /// `None` if nothing has to change.
     fn of(member: &str, text: &str) -> Option<Self> {
-        let (mut value, mut found) = (serde_json::from_str(text).ok()?, Vec::new());
-        secrets::mask(member, &mut value, &mut found);
-        let has_changed = !found.is_empty() && serde_json::from_str::<Value>(text).ok()? != value;
-        has_changed.then(|| Self { member: member.to_owned(), value, found })
+        let (mut value, mut mask) = (serde_json::from_str(text).ok()?, Mask::for_store());
+        mask.field(member, &mut value);
+        let has_changed = mask.values.iter().any(|replaced| replaced != secrets::PLACEHOLDER);
+        has_changed.then(|| Self { member: member.to_owned(), value, found: mask.fields })
     }
 
     /// The record with these members, and with their fields in `left_out`. `None` if there are none.
@@ -348,6 +380,18 @@ mod tests {
             (&json!({"card": "(secret)", "cents": 5}), &json!(["card"]))
         );
         assert!(personal::is_repeated(&event, &sent.data) && personal::has_data(&event, &sent.data));
+    }
+
+    #[test]
+    fn an_iban_is_recorded_for_rules_and_masked_in_output() {
+        const IBAN: &str = "DE02120300000000202051";
+        let request = json!({"body": {"to": IBAN, "order": 4_000_000_000_000_002_u64}, "secret_fields": ["ssn"]});
+        let sent = record(r#"{"ssn":"078-05-1120"}"#, &request);
+        let event = with_annex(&sent);
+        assert_eq!((event.data.as_str(), Lifetime::of(&event)), (sent.data.as_str(), Some(Lifetime::Secret)));
+        let shown = masked(&event).unwrap();
+        assert!(!shown.data.as_str().contains(IBAN) && !shown.data.as_str().contains("1120"));
+        assert_eq!(without_secrets(&format!("078-05-1120 pays {IBAN}"), &event), "(secret) pays (secret)");
     }
 
     #[test]

@@ -59,7 +59,7 @@ pub(crate) fn rehearsal(context: &mut PageContext<'_>, services: &Services, name
         || PageError::Missing(format!("the code of {name:?} is not at hand; start the viewer with --services DIR"));
     let code = services.iter().find(|code| code.name() == name).ok_or_else(missing)?;
     let after = Position(context.standing.end.0.saturating_sub(REHEARSED_MAX));
-    let found = code.rehearse(context.log.reader(), after).map_err(PageError::Asked)?;
+    let found = context.log.unmasked(|store| code.rehearse(store, after)).map_err(PageError::Asked)?;
     let body = html! {
         p.crumbs { "Rehearsal" }
         h1 { (parts::service(context, name)) }

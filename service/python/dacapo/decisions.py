@@ -84,7 +84,9 @@ class RequestNames:
         answer = {"hash": ids.digest("content", 1, self._route, 0, ""), "status": status, "body": exact.dumps(body, ensure_ascii=False)}
         if record:
             request, answer["hash"] = request | record.fields, record.hash
-            if expires and record.is_secret_with(str(answer["body"])):
+            if secret_fields := record.secret_fields(str(answer["body"])):
+                request |= {"secret_fields": secret_fields}
+            if expires and (record.has_secret or secret_fields):
                 answer["secret_hash"] = record.secret_hash(self.key)
         return NewEvent(REQUEST_ANSWERED, self.key, answer | {"request": request}, expectation=0)
 
@@ -226,7 +228,7 @@ class Decisions(Generic[S]):
 
     def _as_answered(self, answer: Event, receipts: list[Receipt], terms: Terms) -> Decided:
         status, body, is_forgotten = int(answer.data["status"]), answer.data["body"], "forgotten" in answer.attributes
-        if terms.record and ABSENCE in answer.attributes:
+        if terms.record and (ABSENCE in answer.attributes or (is_forgotten and "secret_hash" in answer.data)):
             raise _expired(status, took_effect=bool(receipts))
         if terms.record and not is_forgotten and answer.data["request"]["route"] != UNRECORDED and not _is_record_of(answer, terms.record):
             raise Declined("this idempotency key was used with another request; use a new one for each different request", status=422)

@@ -66,9 +66,9 @@ class Record:
     def secret_hash(self, salt: str) -> str:
         return _digest(f"{salt}\n{self.whole_content}")
 
-    def is_secret_with(self, response: str) -> bool:
+    def secret_fields(self, response: str) -> list[str]:
         """The bus finds secrets in a response by itself, but for those that the service has named."""
-        return self.has_secret or (bool(self.declared_secrets) and not self.declared_secrets.isdisjoint(_words(response.lower())))
+        return sorted(self.declared_secrets & _words(response.lower())) if self.declared_secrets else []
 
 
 def record_of(request: Request, declared_secrets: Collection[str]) -> Record:

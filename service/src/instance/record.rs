@@ -38,12 +38,16 @@ impl AnyInstance {
         without_secrets: &str,
         response: &Response,
     ) -> Option<String> {
-        let declared = self.service.secrets();
-        let is_declared = |word: &str| declared.iter().any(|name| name.eq_ignore_ascii_case(word));
-        let has_secret = without_secrets != identity.hash
-            || (!declared.is_empty() && possible_names(&response.body).any(is_declared));
+        let has_secret = without_secrets != identity.hash || !self.secret_fields(response).is_empty();
         let expires = self.connection.session().is_some_and(|session| session.welcome.annexes);
         (has_secret && expires).then(|| identity.secret_hash(request))
+    }
+
+    /// The names in a response that the service has declared secret.
+    fn secret_fields(&self, response: &Response) -> Vec<String> {
+        let mut declared = self.service.secrets();
+        declared.retain(|name| possible_names(&response.body).any(|word| name.eq_ignore_ascii_case(word)));
+        declared
     }
 
     /// Whether a stored digest is that of `request`. Exact numbers are tried too: a program that enables `float_roundtrip`
@@ -108,6 +112,7 @@ impl AnyInstance {
         }
         secrets.remove_from(&mut record.body);
         record.left_out = secrets.found;
+        record.secret_fields = self.secret_fields(response);
         record.caller.clone_from(&request.caller);
         record.key = request.idempotency_key.clone().unwrap_or_default();
         // The last version seen of each key whose events (`listed`) or state (`reads`) the route has read.

@@ -541,12 +541,13 @@ impl AnyInstance {
     }
 
     /// The response to a request whose record has lost its contents. The two requests cannot be compared any more. If a person was
-    /// forgotten, it is the first status alone. Otherwise so much time has passed that this may well be another request.
+    /// forgotten, it is the first status alone. After an expiry it may well be another request, and a secret may be wrong.
     fn response_without_contents(&self, record: &Event) -> Option<Response> {
         record.attributes.get(FORGOTTEN)?;
         let answered = Answered::of(record)?;
         let has_expired = record.attributes.get(annex::ABSENCE).is_some();
-        let response = if has_expired && !self.config.planted.is(Bug::ExpiredRequestSucceeds) {
+        let had_secret = record.data.to::<RequestAnswered>().is_ok_and(|it| it.secret_hash.is_some());
+        let response = if (has_expired || had_secret) && !self.config.planted.is(Bug::ExpiredRequestSucceeds) {
             Response::json(ExpiredRepeat::STATUS, &ExpiredRepeat::of(&answered))
         } else {
             Response::json(answered.status, &serde_json::json!({ FORGOTTEN: true }))

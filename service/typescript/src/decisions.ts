@@ -48,8 +48,10 @@ export class RequestNames {
     const request = { method: "POST", route: this.route, key: this.id, read: read.size > 0 ? read : undefined, emitted: events.length };
     const hash = record?.hash ?? digest(["content", 1, this.route, 0, ""]);
     const text = stringify(body);
-    const secretHash = expires && record?.isSecretWith(text) ? record.secretHash(this.key) : undefined;
-    const data = { hash, secret_hash: secretHash, status, body: text, request: { ...request, ...record?.fields } };
+    const named = record?.secretFields(text) ?? [];
+    const secretFields = named.length > 0 ? named : undefined;
+    const secretHash = expires && record && (record.hasSecret || secretFields) ? record.secretHash(this.key) : undefined;
+    const data = { hash, secret_hash: secretHash, status, body: text, request: { ...request, ...record?.fields, secret_fields: secretFields } };
     return { type: REQUEST_ANSWERED, key: this.key, data, id: newId(), expectation: 0 };
   }
 }
@@ -220,7 +222,8 @@ export class Decisions<State> {
 
   private asAnswered(answer: Event, receipts: Receipt[], { record }: Terms): Decided {
     const [{ hash, secret_hash: secretHash, status, body, request }, isForgotten] = [answer.data as Answered, Boolean(answer.attributes?.forgotten)];
-    if (record && answer.attributes?.dacapoannex) throw expired(Number(status), receipts.length > 0);
+    const hasLostSecret = isForgotten && secretHash !== undefined;
+    if (record && (answer.attributes?.dacapoannex || hasLostSecret)) throw expired(Number(status), receipts.length > 0);
     const isSame = hash === record?.hash && (secretHash === undefined || secretHash === record.secretHash(answer.key));
     if (record && !isForgotten && request.route !== UNRECORDED && !isSame) {
       throw new Declined("this idempotency key was used with another request; use a new one for each different request", { status: 422 });

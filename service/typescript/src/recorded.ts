@@ -40,8 +40,9 @@ export interface Recorded {
   status: number;
   /** A digest that covers the secrets too. */
   secretHash(salt: string): string;
+  hasSecret: boolean;
   /** The bus finds secrets in a response by itself, but for those that the service has named. */
-  isSecretWith(response: string): boolean;
+  secretFields(response: string): string[];
 }
 
 export function recordOf(request: Request, declaredSecrets: readonly string[]): Recorded {
@@ -72,13 +73,13 @@ export function recordOf(request: Request, declaredSecrets: readonly string[]): 
   const content = canonical([method, route, caller ?? null, parameters, body]);
   const none = new Secrets([], false);
   const whole = leftOut.length > 0 ? canonical([method, route, caller ?? null, parametersOf(request, none), bodyOf(asFields(request.body), none).body]) : content;
-  const namesSecret = (response: string) => secrets.declared.length > 0 && wordsOf(response.toLowerCase()).some((word) => secrets.declared.includes(word));
   return {
     fields,
     hash: digestOf(content),
     status,
     secretHash: (salt) => digestOf(`${salt}\n${whole}`),
-    isSecretWith: (response) => whole !== content || namesSecret(response),
+    hasSecret: whole !== content,
+    secretFields: (response) => secrets.declared.filter((name) => wordsOf(response.toLowerCase()).includes(name)),
   };
 }
 

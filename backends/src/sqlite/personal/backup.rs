@@ -123,6 +123,19 @@ pub(in crate::sqlite) fn check_has_values(store: &Connection, path: &Path) -> Re
     )))
 }
 
+/// Refuses to copy a backup without the file that has its recorded requests: they would be lost without a word.
+pub(in crate::sqlite) fn check_has_requests(store: &Connection, path: &Path) -> Result<(), StoreError> {
+    let (shown, values) = (path.display(), values_beside(path));
+    if !lacks_values(store)? || values.exists() {
+        return Ok(());
+    }
+    Err(StoreError::NotAStore(format!(
+        "{shown} is a backup, whose recorded requests are in {}, which is missing; put it there, or let them expire with \
+         `dacapo restore {shown} --db FILE`",
+        values.display()
+    )))
+}
+
 /// Puts the values back into the copy of a backup, if they were moved out, or deletes them all.
 pub(in crate::sqlite) fn move_values_in(
     copy: &Connection,

@@ -24,6 +24,11 @@ bus:add_route("/{id}/login", POST, function(_, _, args)
   return HTTP_OK, { access_token = "Wisteria" }
 end)"#;
 
+const NO_LOGIN: &str = r#"
+bus:invariant("closed", { start = {}, on = { LoggedIn = function() end }, rules = {
+  ["POST /{id}/login"] = function(_, request) request:needs(false, "it is closed", 403) end,
+} })"#;
+
 const CARD: &str = r#"{"number":"4111111111111111"}"#;
 const NOTE: &str = r#"{"text":"Foxglove"}"#;
 const LOGIN: &str = r#"{"password":"plum"}"#;
@@ -76,8 +81,10 @@ fn contents_are_shown_on_request_and_expire_in_the_store_its_follower_and_new_ba
         let shows = |more: &str| ends(0, &here, &format!("events --json {source}{more}")).contains("Foxglove");
         assert_eq!([shows(""), shows(" --requests")], [false, true]);
     }
-    ends(0, &here, "export bus.db -o log.jsonl");
-    assert!(!holders(&here, "Foxglove").contains(&"log.jsonl".to_owned()));
+    for file in ["log.jsonl", "log.html"] {
+        ends(0, &here, &format!("export bus.db -o {file}"));
+        assert!(!holders(&here, "Foxglove").contains(&file.to_owned()));
+    }
     ends(0, &here, &format!("backup --bus {} -o ../restored/monday.db", bus.url));
     assert_eq!(holders(&restored, "Foxglove"), ["monday.db.personal"]);
     assert!(ends(0, &restored, "events --json --requests --db monday.db").contains("Foxglove"));
@@ -103,6 +110,7 @@ fn contents_are_shown_on_request_and_expire_in_the_store_its_follower_and_new_ba
     ends(0, &restored, "restore monday.db --db bus.db");
     assert_eq!(visit(&wallet(&restored, &process::bus(&restored)))[3].1["access_token"], "Wisteria");
     fs::remove_file(restored.join("monday.db.personal")).expect("is there");
+    assert!(ends(2, &restored, "fork monday.db next.db --keep-tokens").contains("which is missing"));
     ends(0, &restored, "restore monday.db --db bus.db");
     assert_repeats_get_409(&restored, &process::bus(&restored));
 }
@@ -111,8 +119,14 @@ fn contents_are_shown_on_request_and_expire_in_the_store_its_follower_and_new_ba
 fn a_token_sees_the_requests_of_its_own_service_or_those_without_secrets() {
     let scratch = Scratch::new("requests-tokens");
     let here = scratch.path();
-    visit(&wallet(here, &process::bus(here)));
-    let rights = [("own", "--service wallet"), ("other", "--service mail"), ("reader", "--read"), ("ops", "--administer")];
+    {
+        let bus = process::bus(here);
+        let service = wallet(here, &bus);
+        visit(&service);
+        assert_eq!(service.ask_once("e", "POST", "/ann/login", "{}").0, 200);
+    }
+    let rights =
+        [("own", "--service wallet"), ("other", "--service mail"), ("reader", "--read"), ("ops", "--administer")];
     for (name, rights) in rights {
         ends(0, here, &format!("token new {name} {rights} --db bus.db --output {name}.token"));
     }
@@ -122,6 +136,23 @@ fn a_token_sees_the_requests_of_its_own_service_or_those_without_secrets() {
         ["Foxglove", "Wisteria"].map(|value| said.contains(value))
     });
     assert_eq!(seen, [[true, true], [false, false], [true, false], [true, true]]);
+
+    fs::write(here.join("rules.lua"), NO_LOGIN).expect("can be written");
+    let check = |code, name| ends(code, here, &format!("check rules.lua --bus {} --token-file {name}.token", bus.url));
+    assert!(check(2, "reader").contains("may not see the request"));
+    let said = check(1, "ops");
+    assert!(said.contains("(secret)") && !said.contains("Wisteria"), "{said}");
+}
+
+#[test]
+fn a_forgotten_request_with_a_secret_never_succeeds_again() {
+    let scratch = Scratch::new("requests-forgotten");
+    let here = scratch.path();
+    ends(0, here, "personal CardAdded ending --db bus.db");
+    let bus = process::bus(here);
+    visit(&wallet(here, &bus));
+    ends(0, here, &format!("forget ann --bus {}", bus.url));
+    assert_eq!(wallet(here, &bus).ask_once("d", "POST", "/ann/login", r#"{"password":"pear"}"#).0, 409);
 }
 
 #[test]

@@ -6,7 +6,7 @@ use dacapo_bank::accounts::Accounts;
 use dacapo_sim::Rehearsal;
 use serde_json::json;
 
-use super::{bank_in, decisions, has, objects, open_account, pages, said, sql};
+use super::{bank_in, decisions, has, objects, open_account, pages, said};
 use crate::support::{
     Scratch,
     process::{bus, service},
@@ -41,7 +41,9 @@ fn the_same_code_decides_the_same_and_a_changed_limit_shows_exactly_where_it_cou
         &said(directory, &rehearse("same"), 0),
         &format!("0 differences in {} decisions", decisions(&store, "accounts")),
     );
-    let emptied = sql(&store, "SELECT position FROM log WHERE data ->> 'body' ->> 'balance' = 0 ORDER BY position");
+    let mut records = objects(directory, "events --requests --db bus.db type:RequestAnswered", 0);
+    records.retain(|record| record["data"]["body"].as_str().is_some_and(|body| body.contains(r#""balance":0"#)));
+    let emptied: Vec<_> = records.iter().map(|record| &record["position"]).collect();
     let found = objects(directory, &rehearse("limit"), 5).remove(0);
     assert_eq!((emptied.len(), &found["different"]), (3, &json!(3)));
     assert_eq!(found["findings"][1]["what"], "POST /accounts/{id}/withdraw: status 200 → 409");

@@ -26,12 +26,12 @@ fn a_refusal_is_on_record_with_what_it_read_and_without_secrets() {
     bus.publish("Knocked", &["ann", "ann"], &json!({}));
     let door = service(directory, &bus, "door.lua", &[]);
     let body =
-        json!({"shipping": 2, "newPassword": "hush", "cards": [{"cardPIN": "hush", "iban": "hush"}]}).to_string();
+        json!({"shipping": 2, "newPassword": "hush", "cards": [{"cardPIN": "hush", "cardNumber": "hush"}]}).to_string();
     let with_headers = "k\r\ncaller: bob\r\ncookie: id=hush\r\nauthorization: Bearer hush";
     assert_eq!(door.ask_once(with_headers, "POST", "/enter/ann?access_token=hush", &body).0, 403);
     assert_eq!(door.ask("GET", "/enter/ann", "").0, 403);
     assert_eq!(door.ask("POST", "/enter/ann", &json!({"long": "hush".repeat(5_000)}).to_string()).0, 403);
-    let kept = objects(directory, "events --db bus.db type:RequestAnswered", 0);
+    let kept = objects(directory, "events --requests --db bus.db type:RequestAnswered", 0);
     assert_eq!(kept.len(), 2, "a plain read is not kept");
     assert!(!json!(kept).to_string().contains("hush"), "{kept:?}");
     let asked = &kept[0]["data"]["request"];

@@ -46,14 +46,14 @@ fn a_renamed_schema_is_a_log_of_its_own() {
 
 #[test]
 fn a_released_log_opens_whole_and_keeps_every_call_of_that_release() {
-    opens_whole_and_keeps_its_calls(include_str!("../released/0e327dde/postgres.sql"), true);
-    opens_whole_and_keeps_its_calls(include_str!("../released/9983553f/postgres.sql"), false);
-    opens_whole_and_keeps_its_calls(include_str!("../released/62377ee3/postgres.sql"), false);
-    opens_whole_and_keeps_its_calls(include_str!("../released/2414febd/postgres.sql"), false);
-    opens_whole_and_keeps_its_calls(include_str!("../released/c302c72f/postgres.sql"), false);
+    opens_whole_and_keeps_its_calls(include_str!("../released/0e327dde/postgres.sql"));
+    opens_whole_and_keeps_its_calls(include_str!("../released/9983553f/postgres.sql"));
+    opens_whole_and_keeps_its_calls(include_str!("../released/62377ee3/postgres.sql"));
+    opens_whole_and_keeps_its_calls(include_str!("../released/2414febd/postgres.sql"));
+    opens_whole_and_keeps_its_calls(include_str!("../released/c302c72f/postgres.sql"));
 }
 
-fn opens_whole_and_keeps_its_calls(dump: &str, has_older_functions: bool) {
+fn opens_whole_and_keeps_its_calls(dump: &str) {
     let Some(server) = Server::start() else { return };
     server.sql(dump);
     let says = |verb: &str| {
@@ -69,8 +69,7 @@ fn opens_whole_and_keeps_its_calls(dump: &str, has_older_functions: bool) {
     };
     let (events, verified, released_calls) = (says("events"), says("verify"), calls());
     assert!(events.contains("Hopper") && events.contains("(forgotten)") && !events.contains("Lovelace"), "{events}");
-    let is_older = doctor(&server.url()).contains("functions are of an older Dacapo");
-    assert_eq!(is_older, has_older_functions, "readers change nothing");
+    assert!(doctor(&server.url()).contains("functions are of an older Dacapo"), "readers change nothing");
 
     let bus = leader(&server.url());
     assert!(!doctor(&server.url()).contains("older"));

@@ -42,7 +42,7 @@ impl Log {
     }
 
     fn export(&self) -> String {
-        self.run("events --json")
+        self.run("events --json --requests")
     }
 
     fn import(&self, lines: &str) -> (i32, String) {
@@ -91,7 +91,7 @@ fn an_imported_answer_is_forgotten_with_its_own_person_alone() {
     }
     assert_is_quiet(&to.import(&from.export()));
     to.run("forget user-1");
-    let answers = to.run("events --json type:RequestAnswered");
+    let answers = to.run("events --json --requests type:RequestAnswered");
     assert_eq!(["Zelda", "Yorick"].map(|name| answers.contains(name)), [false, true]);
 }
 

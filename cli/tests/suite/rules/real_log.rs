@@ -44,7 +44,12 @@ fn a_check_says_which_rules_it_cannot_judge_and_accuses_nothing_after_a_forgetti
     ];
     says(here, CHECK, 0, &parts);
     says(here, &format!("forget user-1 --bus {}", bus.url), 0, &[]);
-    says(here, CHECK, 0, &["has no verdict where a value is forgotten: POST /offers/{offer}"]);
+    says(
+        here,
+        CHECK,
+        0,
+        &["has no verdict where a value is forgotten, or the request has expired: POST /offers/{offer}"],
+    );
 }
 
 #[test]

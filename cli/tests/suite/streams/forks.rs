@@ -51,7 +51,10 @@ fn the_bank_and_its_page_run_on_a_fork_and_the_original_is_unchanged() {
     let at = events.iter().rfind(|it| it.event_type.as_str() == "PendingTransaction").expect("there is one").position;
     let said = site.says(&format!("fork prod.db what-if.db --at {at}"), 0, "passed over");
     let shared = at.0 as usize + 1;
-    assert_eq!(log(&site, "what-if.db")[..shared], events[..shared]);
+    let stored = |events: &[Arc<Event>]| -> Vec<Event> {
+        events[..shared].iter().map(|event| dacapo_core::personal::stored(event).into_owned()).collect()
+    };
+    assert_eq!(stored(&log(&site, "what-if.db")), stored(&events));
     run_until("what-if.db", transfers("what-if.db") + 1);
     for store in ["prod.db", "what-if.db"] {
         site.says(&format!("verify --db {store} --expect {}", head(&said)), 0, "");

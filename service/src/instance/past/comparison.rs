@@ -39,7 +39,14 @@ pub(super) fn diff_responses(subject: &str, old: &Answered, new: &Response, at: 
     if old.status != new.status {
         return vec![Difference::plain(subject, &format!("status {} → {}", old.status, new.status), at)];
     }
-    diff_texts(&format!("the answer to {subject}"), &old.body, &new.body, at)
+    if dacapo_core::json::same(&old.body, &new.body) {
+        return Vec::new();
+    }
+    let subject = format!("the answer to {subject}");
+    let declared = old.request.as_ref().map_or(&[][..], |request| &request.secret_fields);
+    let [old, new] = [&old.body, &new.body].map(|body| dacapo_core::secrets::masked_body(body, declared));
+    let differences = diff_texts(&subject, &old, &new, at);
+    if differences.is_empty() { vec![Difference::plain(&subject, "a secret differs", at)] } else { differences }
 }
 
 /// Compares the `past` events with those that are emitted `now`. `formed` is the data of the past ones in the current form.

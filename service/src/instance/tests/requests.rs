@@ -105,22 +105,25 @@ fn an_idempotency_key_is_good_for_one_request() {
 
 #[test]
 fn two_instances_with_the_same_request_agree_on_one_answer() {
-    let (mut one, mut two) = (Rig::ready(), Rig::ready());
-    let first = published(&mut one, 1, post("a", 5, "op-1"));
-    // The second one sees another ground, so its batch differs in every id.
-    two.put("a", 100);
-    let second = published(&mut two, 1, post("a", 5, "op-1"));
-    for (a, b) in first.events.iter().zip(&second.events) {
-        assert_ne!(a.id, b.id);
+    // The bus refuses the second batch by its ids if it has the same events, and otherwise by the record's key.
+    for has_same_ids in [true, false] {
+        let (mut one, mut two) = (Rig::ready(), Rig::ready());
+        let first = published(&mut one, 1, post("a", 5, "op-1"));
+        two.put("a", 100);
+        let second = published(&mut two, 1, post("a", 5, "op-1"));
+        assert_ne!(first.events[1].data, second.events[1].data);
+        let receipt = if has_same_ids {
+            Receipt::Refused { reason: dacapo_core::Refusal::IdHasOtherContent, message: String::new() }
+        } else {
+            Receipt::Inconsistent { key: second.events[1].key.clone(), head: Version(1), id: None }
+        };
+        two.log.clear();
+        let _ = two.accept(first);
+        two.frame(Receipts { request: second.request, receipts: vec![receipt.clone(), receipt] });
+        assert_eq!(two.answer_reads(), 1);
+        assert_eq!(status(&two, 1), (201, "5"));
+        assert!(two.marked("answered from the log"));
     }
-    let answer_key = second.events[1].key.clone();
-    two.log.clear();
-    let _ = two.accept(first);
-    let receipt = Receipt::Inconsistent { key: answer_key, head: Version(1), id: None };
-    two.frame(Receipts { request: second.request, receipts: vec![receipt.clone(), receipt] });
-    assert_eq!(two.answer_reads(), 1);
-    assert_eq!(status(&two, 1), (201, "5"));
-    assert!(two.marked("answered from the log"));
 }
 
 #[test]

@@ -235,6 +235,9 @@ impl RuleRunner<'_> {
                 RuleVerdict::Broken(Objection { message: format!("{}; {violation}", way.outcome()), ..violation })
             }
         };
+        if let (RuleVerdict::Broken(Objection { message, .. }), Some(record)) = (&mut outcome.verdict, &way.record) {
+            *message = dacapo_core::personal::annex::without_secrets(message, record);
+        }
         if let Some(first) = finding.lookups.first() {
             outcome.id.clone_from(&first.id);
         }

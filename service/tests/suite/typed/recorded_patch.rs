@@ -1,4 +1,4 @@
-//! What a `PATCH` writes to the log. Stores hold these ids and digests, and a retry is recognised only by them.
+//! What a `PATCH` writes to the log. Stores hold these keys and digests, and a retry is recognised only by them.
 
 use dacapo_core::{EventId, NewEvent, Source, store::Query};
 use dacapo_service::{EventType, Key, typed::prelude::*};
@@ -26,7 +26,7 @@ async fn send_patches(app: &App) {
 
 /// Returns the changes of names and the records of `PATCH` requests, without their times.
 async fn written(bus: &Bus) -> Vec<Value> {
-    let page = bus.client().await.query(&Query::default()).await.expect("is read");
+    let page = bus.client().await.with_requests().query(&Query::default()).await.expect("is read");
     let mut written = Vec::new();
     for event in &page.events {
         let mut data: Value = event.data.to().expect("is JSON");
@@ -41,15 +41,16 @@ async fn written(bus: &Bus) -> Vec<Value> {
 }
 
 #[tokio::test]
-async fn a_patch_keeps_the_ids_and_digests_that_stores_hold() {
-    // This service has no personal fields, since with those the ids of a batch depend on the time.
+async fn a_patch_keeps_the_keys_and_digests_that_stores_hold() {
     let rename = |step: &mut Step<Member>, member: Id<MemberEvent>, Json(name): Json<String>| {
         step.emit(&member, named(&name));
         Ok(Response::json(200, &member))
     };
     let (bus, data) = (Bus::start(), Scratch::new("recorded-patch"));
     send_patches(&App::start(Typed::new("library").patch("/members/{id}", rename), &bus, &data, "one")).await;
-    assert_eq!(written(&bus).await, recorded());
+    let identity = |event: &Value| json!([event["key"], event["data"]["hash"], event["data"]["request"]]);
+    let [now, then] = [written(&bus).await, recorded()].map(|events| events.iter().map(identity).collect::<Vec<_>>());
+    assert_eq!(now, then);
 }
 
 #[tokio::test]

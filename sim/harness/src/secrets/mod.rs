@@ -34,7 +34,9 @@ pub fn is_distinctive(secret: &str) -> bool {
 /// Whether a value names a file, as `/run/secrets/db` does. A random secret may begin with a slash too.
 fn is_path(value: &str) -> bool {
     let is_plain = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || b"/._-".contains(&byte);
-    value.strip_prefix('/').is_some_and(|rest| rest.contains(['/', '.']) && rest.bytes().all(is_plain))
+    let begins_with_word =
+        |rest: &str| rest.split_once(['/', '.']).is_some_and(|(it, _)| !it.contains(char::is_numeric));
+    value.strip_prefix('/').is_some_and(|rest| begins_with_word(rest) && rest.bytes().all(is_plain))
 }
 
 /// Whether a value only refers to a secret, as `$TOKEN`, `${token}` and `$(cat file)` do.

@@ -54,15 +54,18 @@ impl PlanSecrets {
 pub fn of_flags(line: &str) -> BTreeSet<String> {
     let mut all: BTreeSet<String> = find(line).into_iter().map(|range| line[range].to_owned()).collect();
     let words: Vec<&str> = line.split_whitespace().map(|word| word.trim_matches(['\'', '"'])).collect();
+    let mut literal = Vec::new();
     for pair in words.windows(2) {
         // A word is either `name=value`, or the value of the flag before it, as in `--password value`.
         if let Some((name, value)) = pair[1].split_once('=') {
             all.extend(of_variable(name, value));
+            // No shell expands the value of `--variable`.
+            literal.extend((pair[0] == "--variable").then_some(value));
         } else if pair[0].starts_with("--") && !pair[0].contains('=') && !pair[1].starts_with('-') {
             all.extend(of_variable(pair[0], pair[1]));
         }
     }
-    all.retain(|value| !is_reference(value) && !is_path(value));
+    all.retain(|value| (literal.contains(&value.as_str()) || !is_reference(value)) && !is_path(value));
     all
 }
 

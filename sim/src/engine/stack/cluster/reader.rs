@@ -90,7 +90,8 @@ impl Visit<'_> {
         }
         let after = Position(self.seen.0.saturating_sub(OVERLAP));
         let headers = format!("dacapo-min-position: {}\r\n", self.seen);
-        let mut stream = self.get(&format!("/v1/events?cursor={after} HTTP/1.0"), &headers, "200").await?;
+        let mut stream =
+            self.get(&format!("/v1/events?requests=true&cursor={after} HTTP/1.0"), &headers, "200").await?;
         let mut body = String::new();
         stream.read_to_string(&mut body).await.ok()?;
         let Page { events, position } = serde_json::from_str(&body).ok()?;
@@ -101,7 +102,10 @@ impl Visit<'_> {
 
     async fn follow(&self) -> Option<()> {
         let mut after = self.seen;
-        let mut lines = self.get(&format!("/v1/events?follow=true&cursor={after} HTTP/1.0"), "", "200").await?.lines();
+        let mut lines = self
+            .get(&format!("/v1/events?requests=true&follow=true&cursor={after} HTTP/1.0"), "", "200")
+            .await?
+            .lines();
         loop {
             let line = lines.next_line().await.ok()??;
             if line == "event: reset" {
