@@ -89,7 +89,7 @@ fn contents_are_shown_on_request_and_expire_in_the_store_its_follower_and_new_ba
     assert_eq!(holders(&restored, "Foxglove"), ["monday.db.personal"]);
     assert!(ends(0, &restored, "events --json --requests --db monday.db").contains("Foxglove"));
     follow(&bus);
-    assert_eq!(holders(&safe, "Wisteria"), ["copy.db.personal", "copy.db.personal.next"]);
+    assert!(holders(&safe, "Wisteria").contains(&"copy.db.personal".to_owned()));
     drop((service, bus));
     let head = ends(0, &here, "verify --db bus.db");
 

@@ -289,6 +289,9 @@ mod tests {
         let line = "--test 'TOKEN=k7q2m9x4 curl -d password=password app'";
         assert_eq!(masked_flags(line), "--test 'TOKEN=*** curl -d password=*** app'");
         let line = "--variable a:DB_PASSWORD=$ecret77 --variable a:API_KEY=/Xk9+ab/Q7 --variable a:TOKEN=$TOKEN";
-        assert_eq!(masked_flags(line), line.replace("$ecret77", MASK).replace("/Xk9+ab/Q7", MASK));
+        assert_eq!(
+            masked_flags(line),
+            line.replace("$ecret77", MASK).replace("/Xk9+ab/Q7", MASK).replace("$TOKEN", MASK)
+        );
     }
 }
