@@ -7,6 +7,7 @@
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
+use dacapo_harness::campaign::workers::Message;
 use clap::{Args, ValueEnum as _, builder::PossibleValue};
 use dacapo_backends::clock::SystemClock;
 use dacapo_core::planted::{BUILT_IN, Bug};
@@ -24,7 +25,7 @@ use crate::{
     interrupt::Interrupt,
     provenance::Provenance,
     seed::Seed,
-    sim_command::{Answer, CampaignConfig, Pool, arguments::Jobs, demand_planted_bugs, planted_bug, quote},
+    sim_command::{CampaignConfig, worker, arguments::Jobs, demand_planted_bugs, planted_bug, quote},
     stopwatch::Stopwatch,
     subject::Subject,
     terminal::{Terminal, count, strong},
@@ -203,24 +204,24 @@ fn run_campaigns(arguments: &PlantedArguments, bug: Bug, interrupt: &Interrupt) 
     }
     .fit_engines()?;
     let jobs = arguments.jobs.count().min(arguments.campaigns as usize);
-    let mut pool = Pool::start(&config, jobs)?;
+    let mut pool = worker::start(&config, jobs)?;
     let mut campaigns: Vec<Campaign> = (0..arguments.campaigns).map(|_| Campaign::default()).collect();
     loop {
         if interrupt.is_set() {
             return Ok(None);
         }
-        while let Some(worker) = pool.idle_worker() {
+        while pool.in_flight().len() < jobs {
             let is_ready = |it: &Campaign| !it.in_flight && it.found.is_none() && it.tried < arguments.cap;
             let Some(index) = campaigns.iter().position(is_ready) else { break };
             let campaign = &mut campaigns[index];
             campaign.in_flight = true;
             // Each campaign has `cap` consecutive seeds, and the first begins at 1. So a result's seed tells its campaign.
-            pool.assign(worker, Seed(index as u64 * arguments.cap + campaign.tried + 1))?;
+            pool.submit(index as u64 * arguments.cap + campaign.tried + 1);
         }
-        if pool.in_flight().is_empty() {
+        if pool.in_flight().len() == 0 {
             break;
         }
-        if let Some(Answer::Done(result)) = pool.next()? {
+        if let Some(Message::Done(result)) = pool.receive() {
             let index = (result.seed - 1) / arguments.cap;
             let campaign = &mut campaigns[index as usize];
             campaign.in_flight = false;

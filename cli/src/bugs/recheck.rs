@@ -107,7 +107,7 @@ impl TrialResults {
             done.fetch_add(1, Ordering::Relaxed);
         }
         if suite_of(config)?.is_in_doubt() {
-            tally.gaps.extend([Suite::DOUBT.to_owned()]);
+            tally.gaps.extend([dacapo_harness::campaign::extent::Extent::DOUBT.to_owned()]);
         }
         Ok(Recheck::Passes(
             match tally.accepted.iter().find(|(accepted_identity, _)| identity.is_like(accepted_identity)) {

@@ -147,8 +147,8 @@ impl Retrial {
         if let Some(obstacle) = &self.obstacle {
             return Some(obstacle.clone());
         }
-        if tally.gaps.iter().any(|gap| gap == Suite::DOUBT) {
-            return Some(Suite::DOUBT.to_owned());
+        if tally.gaps.iter().any(|gap| gap == dacapo_harness::campaign::extent::Extent::DOUBT) {
+            return Some(dacapo_harness::campaign::extent::Extent::DOUBT.to_owned());
         }
         if let Some(place) = &self.unseen {
             return Some(format!("its trials no longer see {place}; let the test read that, or delete the bug's file"));
@@ -215,7 +215,7 @@ mod tests {
         assert!(reason(&tally).starts_with("no trial of its route has judged"));
         tally.trials.insert(2, vec!["as_if_in_turn".to_owned()]);
         assert_eq!(retrial.standing(&identity, &tally).state, State::Fixed);
-        tally.gaps.push(Suite::DOUBT.to_owned());
+        tally.gaps.push(dacapo_harness::campaign::extent::Extent::DOUBT.to_owned());
         assert_eq!(reason(&tally), tally.gaps.remove(0));
         for (property, state) in [("no_error_in_race", State::Fixed), ("keeps_running", State::Undecided)] {
             let mut result = SeedResult::harness(1, Engine::Event, String::new());

@@ -3,6 +3,7 @@
 use std::{collections::BTreeSet, path::PathBuf};
 
 use dacapo_harness::{Family, Outcome, Plan, PlanError, Profile, RunOptions, Runner, finding::Place};
+use dacapo_harness::campaign::{extent::Extent, goal::Goal, tally::Tally};
 use dacapo_properties::Scenario;
 
 use crate::exit::Usage;
@@ -118,9 +119,6 @@ pub(crate) fn trial_properties() -> &'static [(&'static str, &'static str)] {
 pub(crate) enum Suite {}
 
 impl Suite {
-    pub(crate) const EMPTY: &str = "";
-    pub(crate) const DOUBT: &str = "";
-
     pub(crate) fn is_in_doubt(&self) -> bool {
         match *self {}
     }
@@ -138,10 +136,6 @@ impl Suite {
     }
 
     pub(crate) fn ordered_seeds(&self) -> std::iter::Empty<u64> {
-        match *self {}
-    }
-
-    pub(crate) fn seeds_by_route(&self) -> std::collections::BTreeMap<String, BTreeSet<u64>> {
         match *self {}
     }
 
@@ -169,7 +163,7 @@ impl Suite {
         match *self {}
     }
 
-    pub(crate) fn claims(&self) -> dacapo_harness::tested::ledger::Claims {
+    pub(crate) fn extent(&self, _: &Goal, _: &Tally, _: bool) -> Extent {
         match *self {}
     }
 

@@ -30,6 +30,8 @@ use dacapo_harness::{
 use dacapo_sim::{Minimality, bugbase::KnownBug};
 use serde::Serialize;
 
+pub(crate) use dacapo_picture::words::list_some;
+
 use self::campaign::Campaign;
 pub(crate) use self::wording::Wording;
 use crate::exit::Exit;
@@ -153,14 +155,6 @@ impl Level {
             Self::Violation | Self::Error | Self::Undecided | Self::Settled | Self::NotTested => false,
         }
     }
-}
-
-/// Joins the first few items with commas, and says how many more there are.
-pub(crate) fn list_some(items: impl ExactSizeIterator<Item = String>) -> String {
-    const SHOWN_MAX: usize = 8;
-    let more = items.len().saturating_sub(SHOWN_MAX);
-    let shown = items.take(SHOWN_MAX).collect::<Vec<_>>().join(", ");
-    if more == 0 { shown } else { format!("{shown} and {more} more") }
 }
 
 /// Returns `noun` in the singular or the plural, to fit `number`.

@@ -5,7 +5,7 @@ use std::time::Duration;
 use dacapo_core::planted::{BUILT_IN, Bug};
 use dacapo_harness::{
     Runner, Tester,
-    campaign::{examination::Examination, mix::Mix, pulse::Pulse, result::SeedResult, seed::SeedRunner},
+    campaign::{examination::Examination, goal::Goal, workers::Message, mix::Mix, pulse::Pulse, result::SeedResult, seed::SeedRunner},
     cluster,
     report::Telling,
     simulation::Acceptance,
@@ -17,7 +17,7 @@ use dacapo_sim::{
 };
 use serde::{Deserialize, Serialize};
 
-use super::{Answer, profile, trials};
+use super::{profile, trials};
 use crate::{exit::Usage, programs::Pins, seed::Seed, subject::Subject};
 
 /// How often a run reports its progress.
@@ -84,8 +84,16 @@ impl CampaignConfig {
         Ok(Self { engines: self.engines.for_profile(&profile::parse(&self.profile)?), ..self })
     }
 
+    /// What its campaign is meant to test.
+    pub(crate) fn goal(&self) -> anyhow::Result<Goal> {
+        let (profile, named_kinds) = (profile::parse(&self.profile)?, profile::named_kinds(&self.profile));
+        let mut goal = Goal::of(&*self.subject.scenario()?, &profile, named_kinds, self.mix(), &|it| self.engines.of(it));
+        (goal.marks, goal.is_strict) = (self.expected_marks()?, self.is_strict);
+        Ok(goal)
+    }
+
     /// The marks that a campaign of this kind can reach, and should if it is long enough.
-    pub(crate) fn expected_marks(&self) -> anyhow::Result<Vec<Mark>> {
+    fn expected_marks(&self) -> anyhow::Result<Vec<Mark>> {
         let scenario = self.subject.scenario()?;
         let situations = scenario.situations().into_iter().map(|name| Mark { name, risk: "", needs: Needs::Nothing });
         // How often marks are reached is known only for the built-in profiles.
@@ -157,16 +165,16 @@ pub(crate) fn run_seed(
     tester: &Tester,
     seed: Seed,
     accepted: &[Acceptance],
-    send: &(dyn Fn(Answer) + Sync),
+    send: &(dyn Fn(Message) + Sync),
 ) -> SeedResult {
     let engine = config.engines.of(seed.0);
-    let seen = &|result: &SeedResult| send(Answer::Seen(result.clone()));
+    let seen = &|result: &SeedResult| send(Message::Seen(result.clone()));
     let examination = Examination { twice: config.verify, telling: config.telling, accepted, seen };
     let run = |runner: &dyn Runner| {
         let plan = config.plan(runner.scenario(), seed)?;
         anyhow::Ok(run_plan(runner, tester, &plan, engine, examination))
     };
-    let result = Pulse::during_runs(seed.0, runner, (PULSE_EVERY, &|it| send(Answer::Running(it))), run);
+    let result = Pulse::during_runs(seed.0, runner, (PULSE_EVERY, &|it| send(Message::Running(it))), run);
     result.unwrap_or_else(|error| {
         let to_result = if error.is::<Usage>() { SeedResult::unusable } else { SeedResult::harness };
         to_result(seed.0, engine, format!("{error:#}"))

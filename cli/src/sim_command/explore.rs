@@ -7,8 +7,10 @@ use dacapo_harness::{
     bugbase::saver::{FailureSaver, Shrinking},
     campaign::{
         detailed::DetailedRuns,
-        end::{CampaignEnd, Coverage},
-        mix,
+        end::CampaignEnd,
+        extent::Extent,
+        goal::Goal,
+        workers::{Message, Pool},
         result::{SeedFailure, SeedResult},
         schedule::{Schedule, Workers},
         tally::Tally,
@@ -25,15 +27,12 @@ use dacapo_sim::{
 use serde::Serialize;
 
 use super::{
-    Answer, CampaignConfig, CampaignInfo, accepted,
+    CampaignConfig, CampaignInfo, accepted,
     alarm::Alarm,
     arguments::SimArguments,
     conclusion::{Outputs, report},
     earlier::{self, Earlier},
-    extent::Extent,
-    list_some, missed_faults, partition,
-    pool::Pool,
-    profile,
+    list_some, partition, worker,
     report_files::StartInfo,
     review::Review,
     route_memory, stories, trials,
@@ -132,6 +131,7 @@ struct Processes<'a> {
     trial_count: &'a dyn Fn() -> Option<u64>,
     /// The results so far, if the seeds do not run in ascending order.
     unsorted: Option<Vec<SeedResult>>,
+    has_added_seeds: bool,
 }
 
 /// A campaign whose seeds have run.
@@ -142,7 +142,7 @@ struct FinishedCampaign<'a> {
     ended: CampaignEnd,
     earlier: Vec<Earlier>,
     share: Option<Share>,
-    expected: Vec<Mark>,
+    goal: Goal,
     beginning: &'a StartInfo,
     watch: Stopwatch,
 }
@@ -240,10 +240,10 @@ fn run_campaign(
     let suite = trials::learn(terminal, arguments, &config)?;
     let interrupt = Interrupt::listen()?;
     let seeds = seed_count(arguments, suite.is_some());
-    let mut expected = config.expected_marks()?;
+    let mut goal = config.goal()?;
     if arguments.until_covered.is_some() {
         // The campaign does not wait for marks that are too rare to be expected within its seeds.
-        expected.retain(|mark| one_in(mark.name, &config.profile).is_none_or(|runs| runs < SEEDS_UNTIL_COVERED));
+        goal.marks.retain(|mark| one_in(mark.name, &config.profile).is_none_or(|runs| runs < SEEDS_UNTIL_COVERED));
     }
     let first = arguments.first_seed(suite.is_some()).unwrap_or(FIRST_SEED);
     let all_seeds = || seeds_in_order(arguments, suite, first);
@@ -270,8 +270,8 @@ fn run_campaign(
         terminal,
         config: &config,
         provenance,
-        expected: &expected,
-        pool: Pool::start(&config, jobs)?,
+        expected: &goal.marks,
+        pool: worker::start(&config, jobs)?,
         jobs,
         directory,
         interrupt,
@@ -287,25 +287,22 @@ fn run_campaign(
         printed_findings: BTreeSet::new(),
         trial_count: &|| suite?.count().is_some().then(|| *count_here),
         unsorted: (suite.is_some() && route_memory::is_used(arguments)).then(Vec::new),
+        has_added_seeds: false,
     };
     let schedule = Schedule {
+        goal: &goal,
         seeds: &mut all_seeds(),
         engine_of: &engine_of,
         keep_going: arguments.keep_going || suite.is_some(),
-        until_covered: arguments.until_covered.map(|quiet| Coverage::of(&expected, quiet)),
+        until_covered: arguments.until_covered,
         share: share.as_mut(),
     };
     let mut tally = Tally::of(&config.profile);
-    let mut ended = schedule.run(&mut processes, &mut tally)?;
-    let has_light_seeds = || config.mix().applies_to(&*scenario);
-    if ended == CampaignEnd::SeedsDone && share.is_none() && has_light_seeds() {
-        ended =
-            processes.make_up_for_light_seeds(&all_seeds().collect::<Vec<_>>(), arguments.keep_going, &mut tally)?;
-    }
+    let ended = schedule.run(&mut processes, &mut tally)?;
     let tally = processes.sorted_tally().unwrap_or(tally);
     processes.finish(ended, &tally);
     let finished =
-        FinishedCampaign { config: &config, suite, tally, ended, earlier, share, expected, beginning, watch };
+        FinishedCampaign { config: &config, suite, tally, ended, earlier, share, goal, beginning, watch };
     conclude(terminal, arguments, finished, &mut saver, Outputs { directory: beginning.directory.as_deref(), junit })
 }
 
@@ -336,14 +333,14 @@ fn conclude(
     saver: &mut FailureSaver,
     files: Outputs<'_>,
 ) -> anyhow::Result<Exit> {
-    let FinishedCampaign { config, suite, mut tally, ended, mut earlier, share, expected, beginning, watch } = finished;
+    let FinishedCampaign { config, suite, mut tally, ended, mut earlier, share, goal, beginning, watch } = finished;
     if let Some(suite) = suite {
         route_memory::save(terminal, suite, &tally);
     }
-    trials::add_untried_routes(&mut tally, &trials::routes(suite));
-    let extent = Extent::of(arguments, config, suite, (&tally, ended))?;
-    extent.add_doubt(&mut tally);
-    extent.fill_ledger(&mut tally);
+    let is_limited = (arguments.seeds.is_some() || arguments.time.is_some()) && ended != CampaignEnd::Interrupted;
+    let of_test = suite.map(|suite| suite.extent(&goal, &tally, is_limited)).unwrap_or_default();
+    let extent = Extent { substitutes: config.subject.substitutes().iter().cloned().collect(), ..of_test };
+    extent.record_in(&mut tally);
     // A suite has a count once all its trials are known.
     if let Some(suite) = suite.filter(|suite| suite.count().is_some() && ended != CampaignEnd::Interrupted) {
         earlier::add_retrials(&mut earlier, config, suite)?;
@@ -363,28 +360,23 @@ fn conclude(
             wall_s: watch.elapsed().as_secs_f64(),
             clean: beginning.provenance.clean,
             strict: config.is_strict,
-            routes: trials::routes(suite),
+            routes: extent.routes.clone(),
             began: Some(beginning.date.clone()),
             extent: extent.clone(),
             earlier,
         })?;
     }
     trials::report_the_rest(terminal, suite, arguments.verbose);
-    if suite.is_some_and(Suite::is_empty) {
-        tally.gaps.push(Suite::EMPTY.to_owned());
-    }
-    let never = profile::never_began(&config.profile, config.engines, &tally);
-    let mut info = CampaignInfo {
+    let info = CampaignInfo {
         subject: &config.subject,
         profile: &config.profile,
         engines: config.engines,
         ended,
         bug: arguments.bug.as_deref(),
-        expected: &expected,
+        expected: &goal.marks,
         review: &review,
         cut: extent.describe_early_end(&tally, ended),
         incomplete: trials::incomplete(suite, &tally, ended),
-        missed_faults: Vec::new(),
         as_drawn: true,
         verbose: arguments.verbose,
         is_replay: false,
@@ -393,9 +385,8 @@ fn conclude(
         began: Some(&beginning.date),
         runs_directory: work_directory::runs_dir(files.directory),
         detailed: &detailed,
-        verdict: extent.amend(Verdict::of_campaign(&tally, ended, &expected, never, config.is_strict), &tally, ended),
+        verdict: Verdict::of(&goal, &extent, &tally, ended),
     };
-    missed_faults::add_to_verdict(&mut info, &tally)?;
     // A failure to export the images is returned only after the report has been written.
     let needs_images = arguments.report_images && tally.failed.iter().any(|it| it.violated().is_some());
     let images_report = files.directory.filter(|_| needs_images);
@@ -406,7 +397,7 @@ fn conclude(
         suite.end_snapshots();
     }
     exported.transpose()?;
-    Ok(info.verdict.conclusion.into())
+    Ok(info.verdict.conclusion().into())
 }
 
 impl Workers<anyhow::Error> for Processes<'_> {
@@ -422,22 +413,23 @@ impl Workers<anyhow::Error> for Processes<'_> {
             bug: self.config.bug.map(Bug::name),
             commit: &self.provenance.commit,
         })?;
-        let idle = self.pool.idle_worker().expect("no more seeds run than there are workers");
-        self.pool.assign(idle, Seed(seed))
+        self.pool.submit(seed);
+        Ok(())
     }
 
     fn wait(&mut self, so_far: &Tally) -> anyhow::Result<Option<SeedResult>> {
         self.status.missing_marks = so_far.missing(self.expected).into_iter().map(str::to_owned).collect();
-        self.status.pulse = self.pool.pulse();
+        // The progress of a trial is not shown, because it stands still while the trial's baselines run.
+        self.status.pulse = self.pool.pulse().filter(|_| !self.status.has_test);
         self.status.total = (self.trial_count)().or(self.status.total);
         self.progress.show(self.terminal, &self.status);
         for earlier in self.pending_stories.extract_if(.., |it| it.story_delay() < Some(self.watch.elapsed())) {
             self.progress.suspend(|| earlier.print_failure(self.terminal));
         }
         // A worker sends `Seen` as soon as a run has a violation, and `Done` when it has also examined the run.
-        let result = match self.pool.next()? {
-            None | Some(Answer::Running(_)) => return Ok(None),
-            Some(Answer::Seen(result)) => {
+        let result = match self.pool.receive() {
+            None | Some(Message::Running(_)) => return Ok(None),
+            Some(Message::Seen(result)) => {
                 self.status.failed += 1;
                 if trials::finding_label(&result).is_none_or(|finding| self.printed_findings.insert(finding)) {
                     self.progress.suspend(|| self.alarm.raise(Some(self.saver), &result));
@@ -446,7 +438,7 @@ impl Workers<anyhow::Error> for Processes<'_> {
                 self.new_violation = Some(result);
                 return Ok(None);
             }
-            Some(Answer::Done(result)) => result,
+            Some(Message::Done(result)) => result,
         };
         self.status.done += 1;
         self.status.simulated_s += result.simulated_us as f64 / 1e6;
@@ -477,6 +469,14 @@ impl Workers<anyhow::Error> for Processes<'_> {
         }
     }
 
+    fn announce_round(&mut self, seeds: &[u64], so_far: &Tally) {
+        if !std::mem::replace(&mut self.has_added_seeds, true) {
+            let note = "too little is tested so far, so further seeds follow, with all faults";
+            self.progress.suspend(|| self.terminal.aside(note));
+        }
+        self.status.total = Some(so_far.seeds + seeds.len() as u64);
+    }
+
     fn is_time_over(&self) -> bool {
         self.time.is_some_and(|time| self.watch.elapsed() >= time)
     }
@@ -489,34 +489,6 @@ impl Workers<anyhow::Error> for Processes<'_> {
 }
 
 impl Processes<'_> {
-    /// Runs further seeds with all faults, for as long as the light seeds, which have fewer, have left too much untested.
-    fn make_up_for_light_seeds(
-        &mut self,
-        seeds: &[u64],
-        keep_going: bool,
-        tally: &mut Tally,
-    ) -> anyhow::Result<CampaignEnd> {
-        let config = self.config;
-        let mut ended = CampaignEnd::SeedsDone;
-        for (index, round) in mix::making_up_for(self.alarm.scenario, seeds).into_iter().enumerate() {
-            let verdict = Verdict::of_campaign(tally, ended, self.expected, Vec::new(), config.is_strict);
-            let lacks_faults =
-                config.is_strict && missed_faults::lacks_faults(&profile::parse(&config.profile)?, tally);
-            let is_tested = verdict.untested.is_empty() && !lacks_faults;
-            if is_tested || !tally.failed.is_empty() || ended != CampaignEnd::SeedsDone {
-                break;
-            }
-            if index == 0 {
-                let note = "too little is tested so far, so further seeds follow, with all faults";
-                self.progress.suspend(|| self.terminal.aside(note));
-            }
-            self.status.total = Some(tally.seeds + round.len() as u64);
-            let (seeds, engine_of) = (&mut round.into_iter(), &|seed| config.engines.of(seed));
-            ended = Schedule { seeds, engine_of, keep_going, until_covered: None, share: None }.run(self, tally)?;
-        }
-        Ok(ended)
-    }
-
     /// Counts the results again, sorted by seed, so that no fingerprint or finding's seed depends on which routes ran first.
     fn sorted_tally(&mut self) -> Option<Tally> {
         let mut results = self.unsorted.take()?;
@@ -542,7 +514,7 @@ impl Processes<'_> {
             self.terminal
                 .aside(format_args!("not kept, since the results end earlier: {run} {seeds}; --keep-going keeps all"));
         }
-        let seeds: Vec<String> = self.pool.in_flight().iter().map(ToString::to_string).collect();
+        let seeds: Vec<String> = self.pool.in_flight().map(|seed| seed.to_string()).collect();
         if ended == CampaignEnd::Interrupted && !seeds.is_empty() {
             let noun = crate::report::pluralise(seeds.len(), run);
             self.terminal.note(format_args!("interrupted while running {noun} {}", seeds.join(", ")));

@@ -52,8 +52,6 @@ pub(crate) struct CampaignInfo<'a> {
     pub(crate) cut: Option<String>,
     /// How to run the rest, if a flag has left trials out.
     pub(crate) incomplete: Option<String>,
-    /// The names of the requested profile or faults that have tested nothing.
-    pub(crate) missed_faults: Vec<String>,
 }
 
 impl CampaignInfo<'_> {

@@ -1,6 +1,6 @@
 //! `sim` and `replay`: the simulator at the command line.
 //!
-//! A campaign runs [`dacapo_harness::campaign`] with worker processes ([`pool`], [`worker`]). A replay runs one plan in
+//! A campaign runs [`dacapo_harness::campaign`] with worker processes ([`worker`]). A replay runs one plan in
 //! this process. [`conclusion`] saves what was found, and passes the [report](crate::report) to each output.
 
 pub(crate) mod accepted;
@@ -12,15 +12,12 @@ mod conclusion;
 mod earlier;
 mod engine;
 pub(crate) mod explore;
-mod extent;
 pub(crate) mod failed_seeds;
 pub(crate) mod host_logs;
 mod info;
 pub(crate) mod learned;
-mod missed_faults;
 pub(crate) mod partition;
 mod picture;
-mod pool;
 pub(crate) mod profile;
 mod project;
 pub(crate) mod repeat;
@@ -46,9 +43,7 @@ pub(crate) use commands::{engine_flag, program, quote, replay_of_seed};
 pub(crate) use conclusion::{FailedRun, SavedFailure};
 pub(crate) use engine::{CampaignConfig, demand_planted_bugs, planted_bug, run_seed};
 pub(crate) use info::CampaignInfo;
-pub(crate) use pool::Pool;
 pub(crate) use profile::ShapeArguments;
-pub(crate) use worker::Answer;
 
 /// Formats a trace record as a human-readable line.
 pub(crate) fn record_line(record: &Record) -> String {

@@ -12,6 +12,7 @@ use dacapo_harness::{
     campaign::{
         detailed::DetailedRuns,
         end::CampaignEnd,
+        extent::Extent,
         result::SeedResult,
         tally::Tally,
         verdict::{Conclusion, Verdict},
@@ -29,8 +30,6 @@ use super::{
     conclusion::{Outputs, report},
     earlier::Earlier,
     explore::SeedLine,
-    extent::Extent,
-    missed_faults, profile,
     review::Review,
 };
 use crate::{
@@ -91,7 +90,7 @@ pub(super) struct End {
     /// When the partition began.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) began: Option<String>,
-    #[serde(default, skip_serializing_if = "Extent::is_empty")]
+    #[serde(default)]
     pub(super) extent: Extent,
     /// The saved and promoted bugs that the partition knew.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -176,18 +175,14 @@ pub(crate) fn conclude(
     let earlier = earlier_bugs(&ends, began.as_deref().unwrap_or_default());
     let failed = tally.failed.iter().chain(earlier.iter().filter_map(Earlier::failure));
     let config = &CampaignConfig { subject: pin_images(terminal, &config.subject, failed, &carried), ..config.clone() };
-    let expected = config.expected_marks()?;
-    for end in &ends {
-        super::trials::add_untried_routes(&mut tally, &end.routes);
-        end.extent.add_doubt(&mut tally);
-    }
     let ended = ended.unwrap_or(if whole.seeds.is_some() || config.subject.has_test() {
         CampaignEnd::SeedsDone
     } else {
         CampaignEnd::TimeOver
     });
-    let extent = Extent::merged(ends.iter().map(|end| &end.extent));
-    extent.fill_ledger(&mut tally);
+    let mut extent = Extent::merged(ends.iter().map(|end| &end.extent));
+    extent.routes = ends.iter().rev().flat_map(|end| end.routes.clone()).collect();
+    extent.record_in(&mut tally);
     let detailed = DetailedRuns::default();
     super::stories::explain_all(&mut tally, config, &detailed);
     let mut review = Review::of(&earlier, &config.subject, &mut tally, saver.directory(), &detailed)?;
@@ -195,19 +190,18 @@ pub(crate) fn conclude(
     if extent.is_complete(&tally, ended) {
         review.warn_of_unused(&earlier, &config.subject, &tally)?;
     }
-    let is_strict = arguments.strict || ends.iter().any(|end| end.strict);
-    let never = profile::never_began(&config.profile, config.engines, &tally);
-    let mut info = CampaignInfo {
+    let mut goal = config.goal()?;
+    goal.is_strict = arguments.strict || ends.iter().any(|end| end.strict);
+    let info = CampaignInfo {
         subject: &config.subject,
         profile: &config.profile,
         engines: config.engines,
         ended,
         bug: config.bug.map(dacapo_core::planted::Bug::name),
-        expected: &expected,
+        expected: &goal.marks,
         review: &review,
         cut: extent.describe_early_end(&tally, ended),
         incomplete: None,
-        missed_faults: Vec::new(),
         began: review.began.as_deref(),
         runs_directory: crate::work_directory::runs_dir(directory),
         detailed: &detailed,
@@ -216,16 +210,15 @@ pub(crate) fn conclude(
         is_replay: false,
         wall_s: ends.iter().map(|end| end.wall_s).fold(0.0, f64::max),
         provenance: &Provenance { commit: whole.commit, clean: ends.iter().map(|end| end.clean).min().flatten() },
-        verdict: extent.amend(Verdict::of_campaign(&tally, ended, &expected, never, is_strict), &tally, ended),
+        verdict: Verdict::of(&goal, &extent, &tally, ended),
     };
-    missed_faults::add_to_verdict(&mut info, &tally)?;
     // A failure to export the images is returned only after the report has been written.
     let images_report = directory.filter(|_| !carried.is_empty());
     let exported =
         images_report.map(|report| super::repeat::export_images(terminal, &report.join("repeat"), &config.subject));
     report(terminal, Some(saver), &tally, &info, Outputs { directory, junit: junit.as_ref() })?;
     exported.transpose()?;
-    Ok(info.verdict.conclusion)
+    Ok(info.verdict.conclusion())
 }
 
 /// Returns the bugs that any partition knew and that were found before the first partition began, each once.

@@ -5,8 +5,8 @@ use std::{ops::RangeInclusive, time::Duration};
 
 use clap::Args;
 use dacapo_core::duration;
-use dacapo_harness::campaign::{mix::Mix, tally::Tally, verdict};
-use dacapo_sim::{Engines, Family, Profile, simulation::Faults};
+use dacapo_harness::campaign::mix::Mix;
+use dacapo_sim::{Family, Profile, simulation::Faults};
 
 use crate::{exit::Usage, subject::Subject};
 
@@ -137,16 +137,6 @@ pub(super) fn mix(subject: &Subject, name: &str) -> Mix {
 pub(super) fn named_kinds(name: &str) -> Vec<Family> {
     let kinds = name.rsplit(':').find_map(|part| part.strip_prefix("faults=")).into_iter().flat_map(|it| it.split('+'));
     kinds.filter_map(|kind| parse_family(kind).ok()).collect()
-}
-
-/// Describes the kinds of faults that the profile `name` asks for, and that never began in the campaign.
-pub(super) fn never_began(name: &str, engines: Engines, tally: &Tally) -> Vec<String> {
-    // Trials are exempt, since a request that reaches only one host has no connection to reset.
-    let has_trials = !tally.tested.routes.is_empty();
-    let named = if has_trials { Vec::new() } else { named_kinds(name) };
-    verdict::never_began(&named, |kind| {
-        engines.can_do(kind) && tally.faults.get(kind.name()).is_some_and(|begun| *begun > 0)
-    })
 }
 
 /// Looks up a kind of faults by its name.

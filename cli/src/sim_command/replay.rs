@@ -13,6 +13,8 @@ use dacapo_harness::{
         detailed::DetailedRuns,
         end::CampaignEnd,
         examination::Examination,
+        extent::Extent,
+        goal::Goal,
         pulse::Pulse,
         result::{FinishedRun, SeedFailure, SeedResult},
         tally::Tally,
@@ -152,7 +154,7 @@ pub(crate) fn run(terminal: &Terminal, arguments: &ReplayArguments) -> anyhow::R
     report_second_run(terminal, arguments, &ran);
     let ended = if ran_partly { CampaignEnd::StepReached } else { CampaignEnd::SeedsDone };
     // `other_run` says how this run differs from the saved one, if it does.
-    let other_run = if attended.was_entered() { None } else { saved_run.and_then(|saved| saved.compare(&ran.result)) };
+    let mut other_run = if attended.was_entered() { None } else { saved_run.and_then(|saved| saved.compare(&ran.result)) };
     if let Some(other_run) = &other_run {
         terminal.object("other_run", other_run);
     }
@@ -165,9 +167,13 @@ pub(crate) fn run(terminal: &Terminal, arguments: &ReplayArguments) -> anyhow::R
         let hidden = is_hidden.then(|| format!("its old plans pass, but {}", fix_check::UNCHANGED_CODE));
         tally.gaps.extend(check.and_then(|check| check.why_gone(&plan, &ran.outcome)).or(hidden));
     }
+    // A pass of another run than the saved one shows no fix, so it is a gap.
+    let is_strict = arguments.plan.strict || super::project::is_strict(&subject)?;
+    let is_gap = is_strict && tally.failed.is_empty();
+    tally.gaps.extend(other_run.take_if(|_| is_gap).map(|other_run| other_run.to_string()));
     let as_drawn = is_uncut && arguments.plan.what.parse::<Seed>().is_ok();
     // A single plan is not judged by its coverage.
-    let verdict = Verdict::of_campaign(&tally, ended, &[], Vec::new(), false);
+    let verdict = Verdict::of(&Goal::default(), &Extent::default(), &tally, ended);
     tally.tested = tester.take();
     tally.tested.routes.conclude(plan.seed, tally.failed.first().and_then(SeedResult::failed));
     tally.operations = tally.tested.operations();
@@ -181,7 +187,6 @@ pub(crate) fn run(terminal: &Terminal, arguments: &ReplayArguments) -> anyhow::R
         review: &Review::default(),
         cut: None,
         incomplete: None,
-        missed_faults: Vec::new(),
         began: None,
         runs_directory: Path::new(record::DIRECTORY),
         detailed: &DetailedRuns::default(),
@@ -192,7 +197,7 @@ pub(crate) fn run(terminal: &Terminal, arguments: &ReplayArguments) -> anyhow::R
         provenance: &provenance,
         verdict,
     };
-    let exit = Exit::from(info.verdict.conclusion);
+    let exit = Exit::from(info.verdict.conclusion());
     report(terminal, saver.borrow_mut().as_mut(), &tally, &info, Outputs::default())?;
     if let Some(other_run) = &other_run {
         terminal.sentence(format_args!("{}: {other_run}", strong("warning")));
@@ -213,9 +218,7 @@ pub(crate) fn run(terminal: &Terminal, arguments: &ReplayArguments) -> anyhow::R
         record::record(&path, picture::of_seed(&plan, engine, &info, command, Vec::new())?)?;
         view::show_run(terminal, &path)?;
     }
-    let is_strict = arguments.plan.strict || super::project::is_strict(&subject)?;
-    let is_refused = is_strict && other_run.is_some() && exit == Exit::Passed;
-    Ok(if is_refused { Exit::Inconclusive } else { exit })
+    Ok(exit)
 }
 
 /// Prints what is about to run, and records it in the work directory.

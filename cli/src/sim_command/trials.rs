@@ -1,7 +1,6 @@
 //! What is special about the campaign of a recorded test: it begins by learning, and its findings are grouped by route.
 
 use std::{
-    collections::BTreeMap,
     sync::{Mutex, PoisonError},
     time::Duration,
 };
@@ -112,18 +111,6 @@ pub(super) fn incomplete(suite: Option<&Suite>, tally: &Tally, ended: CampaignEn
         None => format!("only {} of an unknown total", count(tally.seeds, "trial", "trials")),
     };
     Some(format!("{done}; to run all trials, leave out --seed, --seeds and --time"))
-}
-
-/// Returns the routes of a test, each with the reason to report if it has had no trial.
-pub(super) fn routes(suite: Option<&Suite>) -> BTreeMap<String, String> {
-    suite.into_iter().flat_map(Suite::routes).map(|(route, why)| (route.to_owned(), why.to_owned())).collect()
-}
-
-/// Adds those of `routes` that have had no trial to the table of routes.
-pub(super) fn add_untried_routes(tally: &mut Tally, routes: &BTreeMap<String, String>) {
-    for (route, why) in routes.iter().filter(|_| !tally.is_part) {
-        tally.tested.routes.add_untried(route, why);
-    }
 }
 
 /// Returns a label such as `POST /orders (all_or_nothing)`, if this is a trial with a violation.

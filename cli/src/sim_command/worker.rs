@@ -1,79 +1,73 @@
-//! A worker process of a campaign: the hidden subcommand `dacapo worker`.
+//! Starts the workers of a campaign, and is what they run: the hidden subcommand `dacapo worker`.
 //!
-//! A worker is a process of its own, since SQLite's random generator and the panic hook are global to a process; and a
-//! session of its own, since a kernel that schedules by session would keep all workers on one core. It reads a
-//! [`CampaignConfig`] and then seeds from stdin, a JSON line each, and writes each [`Answer`] as a line to stdout. It ends
-//! when its stdin is closed, and on Linux also in the middle of a run when its campaign is killed.
+//! The trials of a recorded test share their baselines, so its workers are threads. All others are processes.
 
 use std::{
-    io::{BufRead as _, Write as _},
     panic::{AssertUnwindSafe, catch_unwind},
+    process::Command,
 };
 
 use anyhow::Context as _;
 use dacapo_harness::{
     Tester,
-    campaign::{pulse::Pulse, result::SeedResult},
+    campaign::{
+        result::SeedResult,
+        workers::{
+            Link, Message, Pool,
+            process::{Connection, Launcher},
+        },
+    },
 };
-use serde::{Deserialize, Serialize};
 
 use super::{CampaignConfig, accepted, run_seed};
 use crate::{exit::Exit, programs::ImageChoice, seed::Seed};
 
-/// A message from a worker about its current seed.
-#[derive(Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub(crate) enum Answer {
-    /// The seed is still running.
-    Running(Pulse),
-    /// The seed has violated a property. Further runs are finding out more.
-    Seen(SeedResult),
-    /// The final result. The worker is free for the next seed.
-    Done(SeedResult),
+/// Starts this many workers.
+pub(crate) fn start(config: &CampaignConfig, jobs: usize) -> anyhow::Result<Pool> {
+    if config.subject.has_test() {
+        let config = config.clone();
+        return Ok(Pool::of_threads(jobs, move |link| work_or_fail(&config, link))?);
+    }
+    let program =
+        std::env::current_exe().context("cannot find the file of this program, from which workers are started")?;
+    let command = Box::new(move || {
+        let mut command = Command::new(&program);
+        command.arg("worker");
+        command
+    });
+    let launcher = Launcher { command, setup: serde_json::to_string(config)?, engines: config.engines, replaces: true };
+    Pool::of_processes(jobs, launcher).context("cannot start a worker process; try fewer with --jobs")
 }
 
-/// Runs seeds until stdin ends.
+/// Serves the campaign that has started this process.
 pub(crate) fn run() -> anyhow::Result<Exit> {
-    // Fails only for a process that leads its group already, such as a worker that was started by hand.
+    // A kernel that schedules by session would keep all workers on one core. This fails only for a worker that was started by hand.
     let _ = rustix::process::setsid();
-    #[cfg(target_os = "linux")]
-    rustix::process::set_parent_process_death_signal(Some(rustix::process::Signal::KILL))?;
-    let mut lines = std::io::stdin().lock().lines();
-    let config = lines.next().context("a worker reads its orders from stdin; use `dacapo sim`")??;
-    let mut config: CampaignConfig =
-        serde_json::from_str(&config).context("cannot decode the order; use `dacapo sim`")?;
+    let (connection, mut config) = Connection::open(|setup| Ok(serde_json::from_str::<CampaignConfig>(setup)?))
+        .context("a worker gets its orders from a campaign; use `dacapo sim`")?;
     config.subject = config.subject.with_images(ImageChoice::pinned(config.images.clone()));
-    let decode = |line: std::io::Result<String>| {
-        serde_json::from_str(&line?).context("cannot decode the seed; use `dacapo sim`")
-    };
-    work(&config, &mut lines.map(decode), &|answer| send(&answer))?;
+    work_or_fail(&config, &connection);
     Ok(Exit::Passed)
 }
 
+/// A worker that cannot work answers each seed with that error.
+fn work_or_fail(config: &CampaignConfig, link: &dyn Link) {
+    let Err(error) = work(config, link) else { return };
+    while let Some(seed) = link.next_seed() {
+        link.send(Message::Done(SeedResult::harness(seed, config.engines.of(seed), format!("{error:#}"))));
+    }
+}
+
 /// Runs each seed that arrives, and sends its progress and its result.
-pub(super) fn work(
-    config: &CampaignConfig,
-    seeds: &mut dyn Iterator<Item = anyhow::Result<Seed>>,
-    send: &(dyn Fn(Answer) -> anyhow::Result<()> + Sync),
-) -> anyhow::Result<()> {
+fn work(config: &CampaignConfig, link: &dyn Link) -> anyhow::Result<()> {
     let runner = config.subject.runner()?;
     let tester = Tester::of(runner.scenario());
     let accepted = accepted::read_all(&config.subject)?;
-    for seed in seeds {
-        let seed = seed?;
-        // Errors of early messages are ignored: if the campaign is gone, sending the result fails too.
-        let run = || run_seed(config, &*runner, &tester, seed, &accepted, &|answer| drop(send(answer)));
-        send(Answer::Done(run_safely(config, seed, run)))?;
+    while let Some(seed) = link.next_seed().map(Seed) {
+        let run = || run_seed(config, &*runner, &tester, seed, &accepted, &|message| link.send(message));
+        link.send(Message::Done(run_safely(config, seed, run)));
     }
     Ok(())
-}
-
-fn send(answer: &Answer) -> anyhow::Result<()> {
-    let mut line = serde_json::to_vec(answer)?;
-    line.push(b'\n');
-    let mut out = std::io::stdout().lock();
-    out.write_all(&line)?;
-    Ok(out.flush()?)
 }
 
 /// Turns a panic outside the simulated run into a failure of the simulator at this seed, so that the campaign continues.

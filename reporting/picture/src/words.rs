@@ -79,6 +79,15 @@ pub fn says_more(sentence: &str, property: &str) -> bool {
     !sentence.contains(&format!("invariant {property}")) && !sentence.starts_with(&format!("{property} holds"))
 }
 
+
+/// Joins the first few items with commas, and says how many more there are.
+pub fn list_some(items: impl ExactSizeIterator<Item = String>) -> String {
+    const SHOWN_MAX: usize = 8;
+    let more = items.len().saturating_sub(SHOWN_MAX);
+    let shown = items.take(SHOWN_MAX).collect::<Vec<_>>().join(", ");
+    if more == 0 { shown } else { format!("{shown} and {more} more") }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -20,7 +20,11 @@ pub mod schedule;
 pub mod seed;
 #[doc(hidden)]
 pub mod tally;
+pub mod extent;
+pub mod goal;
+mod missed_faults;
 mod timing;
+pub mod workers;
 #[doc(hidden)]
 pub mod verdict;
 

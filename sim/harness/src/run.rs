@@ -68,11 +68,6 @@ pub trait Runner: Send + Sync {
     fn run_audited(&self, plan: &Plan, options: &RunOptions, _calls: &mut Calls) -> Result<Outcome, PlanError> {
         self.run(plan, options)
     }
-    /// The requests and rivals of its recorded test, if it has one.
-    #[doc(hidden)]
-    fn claims(&self) -> Option<crate::judging::ledger::Claims> {
-        None
-    }
 }
 
 /// How a run ended.

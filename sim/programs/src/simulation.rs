@@ -8,7 +8,7 @@ use std::{path::PathBuf, sync::Arc, time::Duration};
 use dacapo_core::ServiceName;
 use dacapo_harness::{
     Plan, Profile,
-    campaign::mix::Mix,
+    campaign::{extent::Extent, mix::Mix},
     fault::Family,
     plan::{PlanDetails, parse_date, show_date},
     profile::Strength,
@@ -407,9 +407,7 @@ impl Simulation {
             eprintln!("runs begin at {}; `.date(…)` sets another time", show_date(self.details.date_us));
         }
         if self.test.is_named() {
-            return self
-                .check_trials(&self.test, (runner, system), which, environment)
-                .and_then(|checked| self.judge_substitutes(checked));
+            return self.check_trials(&self.test, (runner, system), which, environment);
         }
         let attended = crate::hold::of_test(&runner)?;
         let check = Check {
@@ -419,10 +417,11 @@ impl Simulation {
                 planned::add(plan, &self.definition.planned);
             },
             profile: &profile,
+            extent: &|_, _| Extent { substitutes: self.substitutes.iter().cloned().collect(), ..Extent::default() },
             jobs: std::thread::available_parallelism().map_or(1, usize::from),
             ..self.definition.check(attended.as_deref().unwrap_or(&runner))
         };
-        self.judge_substitutes(check.run(which, environment)?)
+        check.run(which, environment)
     }
 
     fn apply_settings(&self, plan: &mut Plan) {

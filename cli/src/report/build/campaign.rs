@@ -192,7 +192,7 @@ const fn why_none(kind: TrialKind, is_cut: bool) -> &'static str {
 }
 
 fn totals(&Sources { tally, info, .. }: &Sources<'_>) -> Totals {
-    let exit = Exit::from(info.verdict.conclusion);
+    let exit = Exit::from(info.verdict.conclusion());
     let failed = tally.failed.iter().map(|result| FailedSeed {
         seed: result.seed,
         property: result.failed().unwrap_or_default().to_owned(),
@@ -218,7 +218,7 @@ fn totals(&Sources { tally, info, .. }: &Sources<'_>) -> Totals {
         events: tally.events,
         records: tally.records,
         marks_missing: tally.missing(info.expected).into_iter().map(str::to_owned).collect(),
-        untested: info.verdict.untested.clone(),
+        untested: info.verdict.untested().to_vec(),
         provenance: info.provenance.clone(),
         warnings: info.verdict.warnings().to_vec(),
         parked: tally.tested.parked(),

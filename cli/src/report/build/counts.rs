@@ -53,7 +53,7 @@ fn summarise_results(tally: &Tally, info: &CampaignInfo<'_>) -> String {
     match (not_passed, tally.seeds) {
         (0, _) if info.ended == CampaignEnd::StepReached => "not to its end".to_owned(),
         (0, _) if info.ended == CampaignEnd::Interrupted => "then interrupted".to_owned(),
-        (0, _) if info.verdict.conclusion != Conclusion::Passed => "none failed".to_owned(),
+        (0, _) if info.verdict.conclusion() != Conclusion::Passed => "none failed".to_owned(),
         (0, 1) => "passed".to_owned(),
         (0, _) => "all passed".to_owned(),
         _ => {

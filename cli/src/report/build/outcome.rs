@@ -13,10 +13,10 @@ use crate::{
 
 pub(super) fn build(sources: &Sources<'_>, entries: &[Entry]) -> Outcome {
     let Sources { tally, info, .. } = *sources;
-    let has_passed = info.verdict.conclusion == Conclusion::Passed;
+    let has_passed = info.verdict.conclusion() == Conclusion::Passed;
     let (word, mut reason) =
         if tally.failed.is_empty() { without_failure(sources, entries) } else { with_failure(sources, entries) };
-    let mut untested = info.missed_faults.clone();
+    let mut untested = info.verdict.missed_faults().to_vec();
     if has_passed && !tally.is_part {
         untested.extend(tally.tested.routes.not_tested());
     }
@@ -32,7 +32,7 @@ pub(super) fn build(sources: &Sources<'_>, entries: &[Entry]) -> Outcome {
     if has_passed {
         reason.push_str(&warnings_suffix(entries));
     }
-    Outcome { exit: info.verdict.conclusion.into(), word, reason }
+    Outcome { exit: info.verdict.conclusion().into(), word, reason }
 }
 
 /// Without an invariant, nothing judges what services decide. A test is compared with its baselines instead.
@@ -58,7 +58,7 @@ pub(super) fn warnings_suffix(entries: &[Entry]) -> String {
 /// Returns the verdict's word and its reason, as `without_failure` does.
 fn with_failure(&Sources { tally, info, .. }: &Sources<'_>, entries: &[Entry]) -> (&'static str, String) {
     let run = info.subject.run_noun();
-    if info.verdict.conclusion == Conclusion::Inconclusive {
+    if info.verdict.conclusion() == Conclusion::Inconclusive {
         let noun = pluralise(tally.failed.len(), run);
         let seeds = list_some(tally.failed.iter().map(|result| result.seed.to_string()));
         return ("inconclusive", format!("{noun} {seeds} met a limit of the simulator or of a check"));
@@ -111,7 +111,7 @@ fn without_failure(&Sources { tally, info, .. }: &Sources<'_>, entries: &[Entry]
         0 => (clean, String::new()),
         more => ("nothing new was found", format!("; {} more stopped at an accepted finding", grouped(more))),
     };
-    match info.verdict.conclusion {
+    match info.verdict.conclusion() {
         // The rest of the run may fail.
         Conclusion::Passed if info.ended == CampaignEnd::StepReached => ("stopped", format!("{clean} until then")),
         Conclusion::Passed if tally.is_part => (
@@ -123,7 +123,7 @@ fn without_failure(&Sources { tally, info, .. }: &Sources<'_>, entries: &[Entry]
         _ if tally.seeds == 0 && tally.gaps.is_empty() => {
             ("inconclusive", format!("no {} was completed; run it for longer", info.subject.run_noun()))
         }
-        _ => match &info.verdict.untested[..] {
+        _ => match info.verdict.untested() {
             [] => ("inconclusive", "not everything that can happen did happen; run more seeds".to_owned()),
             [first, others @ ..] => {
                 let others = if others.is_empty() { String::new() } else { format!(" ({} more)", others.len()) };

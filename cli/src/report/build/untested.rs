@@ -35,7 +35,7 @@ pub(super) fn entries(sources: &Sources<'_>) -> Vec<Entry> {
         }
     }
     entries.extend(info.incomplete.iter().map(|sentence| untested_entry("incomplete", sentence)));
-    entries.extend(info.verdict.untested.iter().map(|sentence| untested_entry(NOT_TESTED, sentence)));
+    entries.extend(info.verdict.untested().iter().map(|sentence| untested_entry(NOT_TESTED, sentence)));
     // A trial checks only the properties of its kind.
     if !has_test {
         entries.extend(of_properties(sources));

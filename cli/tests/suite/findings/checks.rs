@@ -75,6 +75,7 @@ fn check_shrinking_within(
         engine_of: &|_| Engine::Event,
         demands: &demands,
         shrink_within,
+        extent: &|_, _| dacapo_harness::campaign::extent::Extent::default(),
         jobs: 1,
         twice: false,
         regressions: None,
@@ -183,7 +184,7 @@ fn a_violation_counts_although_its_explanation_never_comes() {
         let seen = Some(run_plan(&runner, &plan, false, Telling::Brief, &RunOptions::default()).unwrap().result);
         let (seeds, mut tally) = (&mut (1..9), Tally::default());
         let schedule =
-            Schedule { seeds, engine_of: &|_| Engine::Event, keep_going: false, until_covered: None, share: None };
+            Schedule { goal: &dacapo_harness::campaign::goal::Goal::default(), seeds, engine_of: &|_| Engine::Event, keep_going: false, until_covered: None, share: None };
         schedule.run(&mut Unlucky { seen, dies }, &mut tally).unwrap();
         assert_eq!((tally.seeds, tally.failed[0].failed()), (1, Some("kept")));
     }

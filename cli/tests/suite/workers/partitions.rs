@@ -146,6 +146,7 @@ fn check_of_bank(demands: &Demands, operations: usize, count: usize) -> Result<C
         engine_of: &|_| Engine::Event,
         demands,
         shrink_within: std::time::Duration::ZERO,
+        extent: &|_, _| dacapo_harness::campaign::extent::Extent::default(),
         jobs: 1,
         twice: false,
         regressions: None,

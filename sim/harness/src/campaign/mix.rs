@@ -80,7 +80,7 @@ impl Mix {
         profile: &Profile,
         draw: impl FnOnce(&Profile) -> Result<Plan, E>,
     ) -> Result<Plan, E> {
-        if !self.applies_to(scenario) || !has_light_turn(scenario, seed) {
+        if !self.applies_to(scenario) || !has_light_turn(scenario.has_programs_on_bus(), seed) {
             return draw(profile);
         }
         if EARLY_FULL_SEEDS.contains(&seed) {
@@ -114,37 +114,37 @@ impl Mix {
 /// Returns further seeds that make up for the light ones among `seeds`: equally many, with all faults. They come in rounds,
 /// so that a campaign can end when it has tested enough. A last round of light seeds makes up for the early full ones,
 /// which reach less of the user's code.
-pub fn making_up_for(scenario: &dyn Scenario, seeds: &[u64]) -> Vec<Vec<u64>> {
+pub(super) fn making_up_for(is_of_programs: bool, seeds: &[u64]) -> Vec<Vec<u64>> {
     // A single seed is not made up for.
     let [_, .., last] = seeds else { return Vec::new() };
     let further = || (1..).map(|offset| last.wrapping_add(offset)).filter(|seed| !seeds.contains(seed));
-    let count = seeds.iter().filter(|seed| has_light_turn(scenario, **seed)).count();
-    let full: Vec<u64> = further().filter(|seed| has_full_turn(scenario, *seed)).take(count).collect();
+    let count = seeds.iter().filter(|seed| has_light_turn(is_of_programs, **seed)).count();
+    let full: Vec<u64> = further().filter(|seed| has_full_turn(is_of_programs, *seed)).take(count).collect();
     let mut rounds: Vec<Vec<u64>> = full.chunks(ROUND_SEEDS).map(<[u64]>::to_vec).collect();
     if seeds.iter().any(|seed| EARLY_FULL_SEEDS.contains(seed)) {
-        rounds.push(further().filter(|seed| is_light(scenario, *seed)).take(ROUND_SEEDS).collect());
+        rounds.push(further().filter(|seed| is_light(is_of_programs, *seed)).take(ROUND_SEEDS).collect());
     }
     rounds
 }
 
 /// Whether a light seed can have faults of this kind.
 #[doc(hidden)]
-pub fn is_of_light_seeds(kind: Family) -> bool {
+pub(super) fn is_of_light_seeds(kind: Family) -> bool {
     changes_outcomes(kind) || disturbs_services(kind)
 }
 
-fn is_light(scenario: &dyn Scenario, seed: u64) -> bool {
-    has_light_turn(scenario, seed) && !EARLY_FULL_SEEDS.contains(&seed)
+fn is_light(is_of_programs: bool, seed: u64) -> bool {
+    has_light_turn(is_of_programs, seed) && !EARLY_FULL_SEEDS.contains(&seed)
 }
 
 /// Whether a seed is light, or would be if it were not one of the `EARLY_FULL_SEEDS`.
-fn has_light_turn(scenario: &dyn Scenario, seed: u64) -> bool {
-    Engines::Both.of(seed) == Engine::Event && !has_full_turn(scenario, seed)
+fn has_light_turn(is_of_programs: bool, seed: u64) -> bool {
+    Engines::Both.of(seed) == Engine::Event && !has_full_turn(is_of_programs, seed)
 }
 
 /// Whether a seed of the event engine has all faults.
-fn has_full_turn(scenario: &dyn Scenario, seed: u64) -> bool {
-    if seed < TURNS || scenario.has_programs_on_bus() {
+fn has_full_turn(is_of_programs: bool, seed: u64) -> bool {
+    if seed < TURNS || is_of_programs {
         FULL_TURNS.contains(&(seed % TURNS))
     } else {
         seed % LATER_TURNS == LATER_FULL_TURN

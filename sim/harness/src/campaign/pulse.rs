@@ -16,7 +16,6 @@ use dacapo_properties::Scenario;
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    judging::ledger::Claims,
     plan::{Plan, PlanError},
     recorder::Tap,
     run::{Outcome, RunOptions, Runner, calls::Calls, tapped},
@@ -26,7 +25,7 @@ use crate::{
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Pulse {
-    seed: u64,
+    pub(super) seed: u64,
     seconds: u64,
     step: u64,
     at_us: u64,
@@ -113,9 +112,5 @@ impl Runner for TappedRunner<'_> {
 
     fn run_audited(&self, plan: &Plan, options: &RunOptions, calls: &mut Calls) -> Result<Outcome, PlanError> {
         self.runner.run_audited(plan, &self.with_tap(options), calls)
-    }
-
-    fn claims(&self) -> Option<Claims> {
-        self.runner.claims()
     }
 }

@@ -14,7 +14,6 @@ use crate::{
     acceptance::Acceptance,
     engine::{Engine, phases::BEYOND_LIMITS},
     explain,
-    fault::Family,
     finding::{Identity, Occurrence, released},
     marks::Reached,
     plan::{Plan, PlanError},
@@ -42,6 +41,9 @@ pub struct SeedResult {
     pub events: u64,
     /// How many operations were begun. Unless the run was [watched](Self::watched_by), it is the number in the plan.
     pub operations: u64,
+    /// How many operations (succeeded, were refused, were skipped).
+    #[serde(default)]
+    pub(crate) answers: (u64, u64, u64),
     /// Faults in the plan.
     pub faults_planned: u64,
     /// Faults that began, by kind.
@@ -93,15 +95,9 @@ pub struct SeedResult {
     pub(crate) local: LocalResult,
 }
 
-/// The part of a result that stays in the process of its run, for the reports of the library.
+/// The part of a result that stays in the process of its run.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct LocalResult {
-    /// Whether a lying or rotting disk lost something, and that was noticed.
-    pub(crate) noticed: bool,
-    /// How many operations (succeeded, were refused, were skipped).
-    pub(crate) answers: (u64, u64, u64),
-    /// For each family, how many faults (began, never began).
-    pub(crate) families: BTreeMap<Family, (u64, u64)>,
     pub(crate) judged: Vec<Judged>,
     trial_kind: Option<TrialKind>,
     pub(super) timing: super::timing::Timing,
@@ -340,30 +336,18 @@ impl SeedResult {
             records: outcome.steps,
             events: outcome.events,
             operations: plan.operation_count(),
+            answers: (outcome.operations_succeeded, outcome.operations_refused, outcome.operations_skipped),
             faults_planned: plan.faults.len() as u64,
             faults: families.iter().map(|(family, (begun, _))| (family.to_string(), *begun)).collect(),
             checks: outcome.judged.iter().map(|judged| (judged.name.to_owned(), judged.checks)).collect(),
             marks: outcome.reached.clone(),
-            tested: Tested::default(),
             shapes: outcome.shapes.clone(),
-            failure: None,
-            finding: None,
-            diagnosis: None,
-            story: Vec::new(),
-            accepted_warning: None,
-            accepted: None,
-            accepted_as: None,
-            is_saved: false,
-            left_out: Vec::new(),
-            also_violated: Vec::new(),
             local: LocalResult {
-                noticed: outcome.noticed.is_some(),
-                answers: (outcome.operations_succeeded, outcome.operations_refused, outcome.operations_skipped),
-                families,
                 judged: outcome.judged.clone(),
                 trial_kind: plan.trial().map(|trial| trial.kind().into()),
                 ..LocalResult::default()
             },
+            ..Self::default()
         }
     }
 

@@ -1,14 +1,20 @@
-//! The loop of every campaign: it gives seeds to workers, and counts their results in the order of the seeds.
+//! The driver of every campaign: it gives seeds to workers, and counts their results in the order of the seeds.
 //!
 //! After a failure no later seed is started, and the earlier ones are completed. The results end with the first failing
 //! seed, so that they are the same whatever the number of workers. An undecided seed ends nothing.
 //!
 //! A violation counts from the moment that it is seen, whatever becomes of the runs that explain it.
+//!
+//! A campaign with light seeds that has tested too little goes on with further seeds, which have all faults.
 
 use std::collections::BTreeMap;
 
 use super::{
     end::{CampaignEnd, Coverage},
+    extent::Extent,
+    goal::Goal,
+    mix,
+    verdict::Verdict,
     result::{SeedFailure, SeedResult},
     tally::Tally,
 };
@@ -36,6 +42,9 @@ pub trait Workers<E> {
     /// Called when a result is counted, in the order of the seeds.
     fn counted(&mut self, result: &SeedResult);
 
+    /// Called before a round of further seeds starts.
+    fn announce_round(&mut self, _seeds: &[u64], _so_far: &Tally) {}
+
     /// Whether the campaign should end with the seeds that are running.
     fn is_time_over(&self) -> bool {
         false
@@ -49,14 +58,16 @@ pub trait Workers<E> {
 
 /// Which seeds a campaign runs, and when it ends.
 pub struct Schedule<'a> {
+    /// What the seeds are meant to test.
+    pub goal: &'a Goal,
     /// All seeds, in order; there may be no end to them.
     pub seeds: &'a mut dyn Iterator<Item = u64>,
     /// The engine of a seed.
     pub engine_of: &'a dyn Fn(u64) -> Engine,
     /// Whether to go on after a failure.
     pub keep_going: bool,
-    /// Ends the campaign when everything is covered.
-    pub until_covered: Option<Coverage<'a>>,
+    /// Ends the campaign when all marks are reached, and this many seeds have shown nothing new.
+    pub until_covered: Option<u64>,
     /// The partition that is run here, if other machines run the other seeds.
     pub share: Option<&'a mut Share>,
 }
@@ -64,7 +75,31 @@ pub struct Schedule<'a> {
 impl Schedule<'_> {
     /// Runs the seeds, and adds their results to the tally.
     pub fn run<E: From<JournalError>>(self, workers: &mut dyn Workers<E>, tally: &mut Tally) -> Result<CampaignEnd, E> {
-        let Self { seeds, engine_of, keep_going, mut until_covered, mut share } = self;
+        let Self { goal, seeds, engine_of, keep_going, until_covered, share } = self;
+        let may_add_seeds = goal.has_light_seeds && !goal.is_sample && share.is_none();
+        let mut started = Vec::new();
+        let seeds = &mut seeds.inspect(|seed| started.extend(may_add_seeds.then_some(*seed)));
+        let mut ended = Schedule { goal, seeds, engine_of, keep_going, until_covered, share }.run_round(workers, tally)?;
+        if ended != CampaignEnd::SeedsDone {
+            return Ok(ended);
+        }
+        for round in mix::making_up_for(goal.is_of_programs, &started) {
+            let has_tested_enough = Verdict::of(goal, &Extent::default(), tally, ended).untested().is_empty();
+            let is_settled = !tally.failed.is_empty() || !tally.gaps.is_empty();
+            if has_tested_enough || is_settled || ended != CampaignEnd::SeedsDone {
+                break;
+            }
+            workers.announce_round(&round, tally);
+            let seeds = &mut round.into_iter();
+            let further = Schedule { goal, seeds, engine_of, keep_going, until_covered: None, share: None };
+            ended = further.run_round(workers, tally)?;
+        }
+        Ok(ended)
+    }
+
+    fn run_round<E: From<JournalError>>(self, workers: &mut dyn Workers<E>, tally: &mut Tally) -> Result<CampaignEnd, E> {
+        let Self { goal, seeds, engine_of, keep_going, until_covered, mut share } = self;
+        let mut until_covered = until_covered.map(|quiet| Coverage::of(&goal.marks, quiet));
         tally.is_part = share.is_some();
         let mut own_seeds = share.as_deref().map_or(Partition::WHOLE, Share::partition).deal(seeds, engine_of);
         // Each seed has an index among all seeds. `running` holds (index, seed), and both maps are keyed by the index.
@@ -188,19 +223,18 @@ mod tests {
         }
     }
 
-    fn run(mut workers: Reversed, keep_going: bool, until_covered: Option<Coverage<'_>>) -> (CampaignEnd, Vec<u64>) {
-        let engine_of = &|_| Engine::Event;
-        let schedule = Schedule { seeds: &mut (1..=4), engine_of, keep_going, until_covered, share: None };
+    fn run(mut workers: Reversed, keep_going: bool, until_covered: Option<u64>) -> (CampaignEnd, Vec<u64>) {
+        let (engine_of, mut goal) = (&|_| Engine::Event, Goal::default());
+        goal.marks = vec![Mark { name: "parked", risk: "", needs: Needs::Nothing }];
+        let schedule = Schedule { goal: &goal, seeds: &mut (1..=4), engine_of, keep_going, until_covered, share: None };
         (schedule.run(&mut workers, &mut Tally::default()).expect("there is no journal"), workers.counted)
     }
 
     #[test]
     fn the_order_in_which_results_come_changes_nothing() {
-        let expected = [Mark { name: "parked", risk: "", needs: Needs::Nothing }];
         for jobs in 1..=4 {
             let workers = |failing| Reversed { jobs, failing, ..Reversed::default() };
-            let coverage = Some(Coverage::of(&expected, 2));
-            assert_eq!(run(workers(&[]), false, coverage), (CampaignEnd::Covered, vec![1, 2, 3]));
+            assert_eq!(run(workers(&[]), false, Some(2)), (CampaignEnd::Covered, vec![1, 2, 3]));
             assert_eq!(run(workers(&[2, 4]), false, None), (CampaignEnd::FirstFailure, vec![1, 2]));
             assert_eq!(run(workers(&[2, 4]), true, None), (CampaignEnd::SeedsDone, vec![1, 2, 3, 4]));
         }

@@ -44,7 +44,7 @@ pub struct Tally {
     pub shapes: Shapes,
     /// Whether this is only one partition. If so, what was tested is judged after merging.
     pub is_part: bool,
-    /// Which partitions are lacking after merging, in sentences.
+    /// The results that are missing or decide nothing, such as those of an unfinished partition, in sentences.
     pub gaps: Vec<String>,
     /// Seeds by the engine that ran them.
     pub engines: BTreeMap<&'static str, u64>,
@@ -62,16 +62,10 @@ pub struct Tally {
     pub(crate) used: BTreeSet<Acceptance>,
     /// The fingerprint of the library's reports: those of all runs, chained.
     pub(crate) chained: Fingerprint,
-    /// How many runs lost data on their disk and noticed it. This and the following fields cover only runs of this process.
-    pub(crate) noticed: u64,
     /// How many operations (succeeded, were refused, were skipped).
     pub(crate) answers: (u64, u64, u64),
-    /// For each family, how many faults (began, never began).
-    pub(crate) families: BTreeMap<Family, (u64, u64)>,
-    /// Each property with its sentence, and how often it was checked.
-    pub(crate) properties: BTreeMap<&'static str, (&'static str, u64)>,
-    /// Situations that properties met, by property and name.
-    pub(crate) sometimes: BTreeMap<(&'static str, &'static str), u64>,
+    /// Whether a test has run a plan from a file. That counts as no seed.
+    pub(crate) has_run_saved_plan: bool,
 }
 
 impl Tally {
@@ -147,21 +141,13 @@ impl Tally {
                 *sum.entry(name.clone()).or_default() += n;
             }
         }
-        let local = &result.local;
-        self.noticed += u64::from(local.noticed);
-        self.answers.0 += local.answers.0;
-        self.answers.1 += local.answers.1;
-        self.answers.2 += local.answers.2;
-        for (family, (begun, never)) in &local.families {
-            let sum = self.families.entry(*family).or_default();
-            *sum = (sum.0 + begun, sum.1 + never);
-        }
-        for judged in &local.judged {
-            self.properties.entry(judged.name).or_insert((judged.sentence, 0)).1 += judged.checks;
-            for (name, count) in &judged.sometimes {
-                *self.sometimes.entry((judged.name, name)).or_default() += count;
-            }
-        }
+        let (succeeded, refused, skipped) = result.answers;
+        self.answers = (self.answers.0 + succeeded, self.answers.1 + refused, self.answers.2 + skipped);
+    }
+
+    /// Whether a fault of this kind has begun in any run.
+    pub(crate) fn has_begun(&self, kind: Family) -> bool {
+        self.faults.get(kind.name()).is_some_and(|begun| *begun > 0)
     }
 
     /// How many seeds ran to their end with every property held.

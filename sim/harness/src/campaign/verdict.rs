@@ -1,16 +1,24 @@
-//! The verdict of a campaign or a check: the worst result of any seed, and whether enough was tested.
+//! The verdict of a campaign, for `dacapo sim` and `cargo test` alike: the worst result of any seed, and whether enough was tested.
+//!
+//! What a campaign has left untested has one of three weights:
+//!
+//! * A **requirement** that is unmet makes any campaign inconclusive.
+//! * A **gap** makes a strict campaign inconclusive, and is a warning in any other.
+//! * A **doubt** is only a warning.
+//!
+//! A partition is not judged by its coverage, nor is a campaign that lacks some of its results.
 
-use super::{end::CampaignEnd, result::SeedFailure, tally::Tally};
-use crate::{fault::Family, marks::Mark};
-
-/// From this many seeds on, a campaign should call each handler. A single seed is not expected to.
-const SEEDS_OF_CAMPAIGN: u64 = 2;
-
-/// From this many seeds on, a check should call each handler. Many tests run only a few seeds, for one purpose.
-const SEEDS_OF_CHECK: u64 = 10;
+use super::{
+    end::CampaignEnd,
+    extent::Extent,
+    goal::{Goal, SEEDS_FOR_COVERAGE},
+    missed_faults::MissedFaults,
+    result::SeedFailure,
+    tally::Tally,
+};
 
 /// The message for a campaign that proves nothing, because every run stopped at an accepted finding.
-pub(crate) const ALL_CUT_SHORT: &str =
+const ALL_CUT_SHORT: &str =
     "every run stopped at an accepted finding; run more seeds, or leave out the faults that lead to them";
 
 /// How a campaign ends. Worse conclusions compare as greater.
@@ -32,142 +40,140 @@ pub enum Conclusion {
     Violated,
 }
 
-/// The judgement of a tally.
+/// The judgement of a campaign. Nothing can change it once it is made.
 #[derive(Debug, Clone)]
 pub struct Verdict {
-    /// How the campaign ends.
-    pub conclusion: Conclusion,
-    /// What had to be tested and was not, in sentences.
-    pub untested: Vec<String>,
-    /// What was tested less than it could be, such as handlers that were never called, in sentences.
-    pub(crate) unreached: Vec<String>,
-    /// Whether the entries of `unreached` count as untested. Otherwise they are only warnings.
+    conclusion: Conclusion,
+    untested: Vec<String>,
+    gaps: Vec<String>,
+    doubts: Vec<String>,
+    missed_faults: Vec<String>,
     is_strict: bool,
+}
+
+/// What the runs have left untested, in sentences, by its weight.
+#[derive(Default)]
+struct Shortfall {
+    requirements: Vec<String>,
+    gaps: Vec<String>,
     doubts: Vec<String>,
 }
 
 impl Verdict {
-    /// Judges a campaign that should reach these marks. `never` describes the requested faults that never began.
-    pub fn of_campaign(
-        tally: &Tally,
-        ended: CampaignEnd,
-        expected: &[Mark],
-        never: Vec<String>,
-        is_strict: bool,
-    ) -> Self {
-        // A mark that `chances` tracks is missed only if enough runs could have reached it.
-        let is_tracked = |mark: &str| tally.chances.runs().any(|(name, _)| name == mark);
-        let is_due =
-            |mark: &&str| tally.seeds >= SEEDS_OF_CAMPAIGN && (!is_tracked(mark) || tally.chances.expect(mark));
-        let missed = tally.missing(expected).into_iter().filter(is_due).map(|mark| format!("`{mark}` never happened"));
-        Self::of(tally, ended, Some(missed.chain(never).collect()), (1, SEEDS_OF_CAMPAIGN), is_strict)
-    }
+    /// Judges the results of a campaign. The extent must have been [recorded](Extent::record_in) in the tally.
+    pub fn of(goal: &Goal, extent: &Extent, tally: &Tally, ended: CampaignEnd) -> Self {
+        // A recorded test is not to blame for routes whose trials have not run yet.
+        let is_premature = !tally.tested.routes.is_empty() && (ended == CampaignEnd::Interrupted || tally.seeds == 0);
+        let judges_coverage = !goal.is_sample && !tally.is_part && tally.gaps.is_empty() && !is_premature;
+        let shortfall = if judges_coverage { Shortfall::of(goal, tally) } else { Shortfall::default() };
+        let faults = if judges_coverage { MissedFaults::of(goal, extent, tally, ended) } else { MissedFaults::default() };
 
-    /// Judges a check. `missed` describes its demands that were never met. It is `None` if the check has run too little of
-    /// what the test asks for to be judged by its coverage.
-    pub(crate) fn of_check(tally: &Tally, missed: Option<Vec<String>>, is_strict: bool) -> Self {
-        Self::of(tally, CampaignEnd::SeedsDone, missed, (SEEDS_OF_CAMPAIGN, SEEDS_OF_CHECK), is_strict)
-    }
-
-    /// Adds something that was not tested. It makes a strict campaign inconclusive, and is a warning in any other.
-    pub fn add_gap(&mut self, sentence: String) {
-        if self.is_strict {
-            self.untested.insert(0, sentence);
-            self.conclusion = self.conclusion.max(Conclusion::Inconclusive);
-        } else {
-            self.unreached.insert(0, sentence);
+        // A fault or an image that is missing explains other gaps, so it comes first.
+        let mut causes: Vec<String> = faults.gaps.iter().map(|fault| fault.sentence.clone()).collect();
+        causes.extend(extent.gaps(tally, ended));
+        let mut untested = if goal.is_strict { causes.clone() } else { Vec::new() };
+        if tally.seeds > 0 && tally.cut_short.seeds() == tally.seeds && !tally.is_part {
+            untested.push(ALL_CUT_SHORT.to_owned());
+        }
+        untested.extend(tally.gaps.iter().cloned().chain(shortfall.requirements));
+        if goal.is_strict {
+            untested.extend(shortfall.gaps.clone());
+        }
+        if judges_coverage {
+            untested.extend(goal.unmet(tally));
+        }
+        Self {
+            conclusion: conclusion_of(tally, ended, untested.is_empty()),
+            untested,
+            gaps: [causes, shortfall.gaps].concat(),
+            doubts: shortfall.doubts.into_iter().chain(faults.doubt).collect(),
+            missed_faults: faults.gaps.into_iter().map(|fault| fault.name).collect(),
+            is_strict: goal.is_strict,
         }
     }
 
-    /// Adds something that was not tested, and changes no conclusion.
-    pub fn add_doubt(&mut self, sentence: String) {
-        self.doubts.push(sentence);
+    /// How the campaign ends.
+    pub const fn conclusion(&self) -> Conclusion {
+        self.conclusion
     }
 
-    /// What was not tested and does not change the conclusion, in sentences.
+    /// Why the campaign is inconclusive, in sentences, unless something worse has happened.
+    pub fn untested(&self) -> &[String] {
+        &self.untested
+    }
+
+    /// The gaps of a campaign that is not strict, in sentences.
     pub fn warnings(&self) -> &[String] {
-        if self.is_strict { &[] } else { &self.unreached }
+        if self.is_strict { &[] } else { &self.gaps }
     }
 
     /// Describes what invariants and requests have looked for and never found. It changes no conclusion.
-    #[doc(hidden)]
     pub fn doubts(&self) -> &[String] {
         &self.doubts
     }
 
-    /// Judges a tally. Requests should overlap from `overlap_from` seeds on, and each handler be called from `handlers_from` on.
-    fn of(
-        tally: &Tally,
-        ended: CampaignEnd,
-        missed: Option<Vec<String>>,
-        (overlap_from, handlers_from): (u64, u64),
-        is_strict: bool,
-    ) -> Self {
-        let (mut untested, mut unreached) = (tally.gaps.clone(), Vec::new());
-        let (invariants, mut doubts) = (&tally.tested.invariants, Vec::new());
-        // A recorded test is not to blame for routes whose trials have not run yet.
-        let is_premature = !tally.tested.routes.is_empty() && (ended == CampaignEnd::Interrupted || tally.seeds == 0);
-        // Coverage is judged over all partitions together.
-        let is_whole = !tally.is_part && tally.gaps.is_empty();
-        // What is `untested` makes the campaign inconclusive, what is `unreached` does so only if it is strict, and
-        // `doubts` never do.
-        if let Some(missed) = missed.filter(|_| is_whole && !is_premature) {
-            match tally.tested.only_unrouted() {
-                Some(unrouted) => unreached.push(unrouted.clone()),
-                None => untested = tally.tested.in_vain(),
-            }
-            if tally.seeds >= handlers_from {
-                unreached.extend(tally.tested.never_called());
-            }
-            if tally.seeds >= SEEDS_OF_CAMPAIGN {
-                untested.extend(invariants.idle());
-                unreached.extend(invariants.gaps());
-            } else {
-                doubts = invariants.gaps();
-            }
-            doubts.extend(tally.tested.doubts());
-            unreached.extend(tally.tested.routes.doubts());
-            unreached.extend(invariants.copies());
-            unreached.extend(tally.tested.never_overlapped().filter(|_| tally.seeds >= overlap_from));
-            unreached.extend(tally.tested.unprepared());
-            unreached.extend(tally.tested.calls_differ.clone());
-            untested.extend(tally.tested.unmet_assertions().filter(|_| tally.seeds >= SEEDS_OF_CAMPAIGN));
-            untested.extend(tally.tested.unjudged().filter(|_| is_strict));
-            untested.extend(tally.tested.passed_violations());
-            untested.extend(unreached.iter().filter(|_| is_strict).cloned().chain(missed));
-        }
-        if tally.seeds > 0 && tally.cut_short.seeds() == tally.seeds && !tally.is_part {
-            untested.insert(0, ALL_CUT_SHORT.to_owned());
-        }
-        let failures = tally.failed.iter().filter_map(|result| result.failure.as_ref()).map(|failure| match failure {
-            SeedFailure::Violated(_) => Conclusion::Violated,
-            SeedFailure::Differs(_) => Conclusion::NotDeterministic,
-            SeedFailure::Harness(_) => Conclusion::SimulatorFailed,
-            SeedFailure::Unusable(_) => Conclusion::Unusable,
-            SeedFailure::Undecided(_) => Conclusion::Inconclusive,
-        });
-        let has_run_nothing = tally.seeds == 0 && !tally.is_part;
-        let conclusion = failures.max().unwrap_or(match ended {
-            CampaignEnd::Interrupted => Conclusion::Interrupted,
-            CampaignEnd::CapReached => Conclusion::Inconclusive,
-            _ if has_run_nothing || !untested.is_empty() => Conclusion::Inconclusive,
-            _ => Conclusion::Passed,
-        });
-        Self { conclusion, untested, unreached, is_strict, doubts }
+    /// The names of the requested profile or faults that have tested nothing.
+    pub fn missed_faults(&self) -> &[String] {
+        &self.missed_faults
     }
 }
 
-/// Returns a sentence for each kind of fault that was asked for by name and never began.
-pub fn never_began(named: &[Family], began: impl Fn(Family) -> bool) -> Vec<String> {
-    // `cluster` says what is simulated, and is no fault.
-    let never = named.iter().filter(|family| **family != Family::Cluster && !began(**family));
-    never.map(|family| format!("no fault of the kind `{family}` ever began")).collect()
+impl Shortfall {
+    fn of(goal: &Goal, tally: &Tally) -> Self {
+        let (tested, invariants) = (&tally.tested, &tally.tested.invariants);
+        let (mut requirements, mut gaps, mut doubts) = (Vec::new(), Vec::new(), Vec::new());
+        match tested.only_unrouted() {
+            Some(unrouted) => gaps.push(unrouted.clone()),
+            None => requirements = tested.in_vain(),
+        }
+        if tally.seeds >= SEEDS_FOR_COVERAGE {
+            requirements.extend(invariants.idle());
+            requirements.extend(tested.unmet_assertions());
+            gaps.extend(tested.never_called());
+            gaps.extend(invariants.gaps());
+        } else {
+            doubts = invariants.gaps();
+        }
+        requirements.extend(tested.unjudged().filter(|_| goal.is_strict));
+        requirements.extend(tested.passed_violations());
+        gaps.extend(tested.routes.doubts());
+        gaps.extend(invariants.copies());
+        gaps.extend(tested.never_overlapped().filter(|_| tally.seeds > 0));
+        gaps.extend(tested.unprepared());
+        gaps.extend(tested.calls_differ.clone());
+        doubts.extend(tested.doubts());
+        Self { requirements, gaps, doubts }
+    }
+}
+
+/// The worst failure decides. Without one, it is the campaign's end, and whether it has tested enough.
+fn conclusion_of(tally: &Tally, ended: CampaignEnd, has_tested_enough: bool) -> Conclusion {
+    let failures = tally.failed.iter().filter_map(|result| result.failure.as_ref()).map(|failure| match failure {
+        SeedFailure::Violated(_) => Conclusion::Violated,
+        SeedFailure::Differs(_) => Conclusion::NotDeterministic,
+        SeedFailure::Harness(_) => Conclusion::SimulatorFailed,
+        SeedFailure::Unusable(_) => Conclusion::Unusable,
+        SeedFailure::Undecided(_) => Conclusion::Inconclusive,
+    });
+    let has_run_nothing = tally.seeds == 0 && !tally.is_part && !tally.has_run_saved_plan;
+    failures.max().unwrap_or(match ended {
+        CampaignEnd::Interrupted => Conclusion::Interrupted,
+        CampaignEnd::CapReached => Conclusion::Inconclusive,
+        _ if has_run_nothing || !has_tested_enough => Conclusion::Inconclusive,
+        _ => Conclusion::Passed,
+    })
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{campaign::result::SeedResult, marks::Needs};
+    use crate::{campaign::result::SeedResult, marks::{Mark, Needs}};
+
+    fn verdict(tally: &Tally, ended: CampaignEnd, marks: &[Mark], is_strict: bool) -> Verdict {
+        let mut goal = Goal::default();
+        (goal.marks, goal.is_strict) = (marks.to_vec(), is_strict);
+        Verdict::of(&goal, &Extent::default(), tally, ended)
+    }
 
     fn tally(seeds: u64) -> Tally {
         let mut tally = Tally::of("swarm");
@@ -179,7 +185,7 @@ mod tests {
     fn a_mark_counts_only_from_a_hundred_seeds_on() {
         let marks = ["redelivered", "conflict"].map(|name| Mark { name, risk: "", needs: Needs::Nothing });
         let of = |seeds, marks: &[Mark]| {
-            Verdict::of_campaign(&tally(seeds), CampaignEnd::SeedsDone, marks, Vec::new(), false).conclusion
+            verdict(&tally(seeds), CampaignEnd::SeedsDone, marks, false).conclusion
         };
         assert_eq!(of(99, &marks), Conclusion::Passed);
         assert_eq!(of(100, &marks), Conclusion::Inconclusive);
@@ -194,7 +200,7 @@ mod tests {
         let warned = r#"{"succeeded": true, "called": {}, "warned": {"no_early_read": {"runs": 1, "first": []}}}"#;
         tally.tested = serde_json::from_str(warned).unwrap();
         let of =
-            |is_strict| Verdict::of_campaign(&tally, CampaignEnd::SeedsDone, &[], Vec::new(), is_strict).conclusion;
+            |is_strict| verdict(&tally, CampaignEnd::SeedsDone, &[], is_strict).conclusion;
         assert_eq!([false, true].map(of), [Conclusion::Passed, Conclusion::Inconclusive]);
     }
 
@@ -206,7 +212,7 @@ mod tests {
             let mut tally = tally(1);
             let journal = serde_json::json!({ "succeeded": true, "called": {}, member: stored });
             tally.tested = serde_json::from_value(journal).unwrap();
-            let verdict = Verdict::of_campaign(&tally, CampaignEnd::SeedsDone, &[], Vec::new(), false);
+            let verdict = verdict(&tally, CampaignEnd::SeedsDone, &[], false);
             assert_eq!((verdict.conclusion, tally.tested.warnings().len()), (Conclusion::Inconclusive, 1));
         }
     }
@@ -216,7 +222,7 @@ mod tests {
         let mut tally = tally(0);
         tally.tested.routes.add_untried("POST /orders", "its turn has not come");
         for ended in [CampaignEnd::Interrupted, CampaignEnd::TimeOver] {
-            let verdict = Verdict::of_campaign(&tally, ended, &[], Vec::new(), true);
+            let verdict = verdict(&tally, ended, &[], true);
             assert!(verdict.untested.is_empty() && verdict.conclusion != Conclusion::Passed, "{verdict:?}");
         }
     }
@@ -224,7 +230,7 @@ mod tests {
     #[test]
     fn the_worst_that_happened_decides_the_conclusion() {
         let of =
-            |tally: &Tally| Verdict::of_campaign(tally, CampaignEnd::Interrupted, &[], Vec::new(), false).conclusion;
+            |tally: &Tally| verdict(tally, CampaignEnd::Interrupted, &[], false).conclusion;
         let failing = |seed, failure| SeedResult { failure: Some(failure), ..SeedResult::reaching(seed, &[]) };
         let mut tally = tally(3);
         assert_eq!(of(&tally), Conclusion::Interrupted);

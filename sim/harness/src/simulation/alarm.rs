@@ -9,7 +9,7 @@ use std::{
 use dacapo_core::readable::readable;
 
 use super::{
-    check::{print_uncaptured, test},
+    summary::{print_uncaptured, test},
     part, save,
 };
 use crate::{partition::Journal, plan::Plan};

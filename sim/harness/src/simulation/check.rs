@@ -1,10 +1,6 @@
 //! Runs a check: saved plans first, then the seeds. It ends at the first violation.
 
-use std::{
-    io::{self, Write as _},
-    path::Path,
-    time::Duration,
-};
+use std::{path::Path, time::Duration};
 
 use super::{
     alarm::Alarm,
@@ -13,22 +9,23 @@ use super::{
     error::{CheckError, SetupError},
     part,
     runs::Runs,
+    summary::{self, print_uncaptured},
     which::{Environment, Which},
     workers, workflows,
 };
 use crate::{
     campaign::{
+        end::CampaignEnd,
+        extent::Extent,
+        goal::Goal,
         tally::Tally,
-        verdict::{ALL_CUT_SHORT, Conclusion, Verdict},
+        verdict::{Conclusion, Verdict},
     },
     cast::Cast,
     engine::Engine,
-    judging::{policy::Enforcement, properties::enforcement_of},
-    plan::{Plan, requests::INSPECTIONS_FROM, rest::has_bus},
+    plan::{Plan, requests::INSPECTIONS_FROM},
     profile::Profile,
-    report::{self, Layout, Plain, Printer as _},
     run::Runner,
-    tested::{Tested, Warning},
 };
 
 /// What to run, and what to demand of the runs.
@@ -43,6 +40,8 @@ pub struct Check<'a> {
     pub engine_of: &'a dyn Fn(u64) -> Engine,
     /// What must hold, and what must happen.
     pub demands: &'a Demands,
+    /// Finds out what there was to try, once the runs have ended.
+    pub extent: &'a dyn Fn(&Goal, &Tally) -> Extent,
     /// How long to shrink a failing plan, by the system's clock. Zero: not at all; [`Duration::MAX`]: as long as the
     /// time of a run suggests.
     pub shrink_within: Duration,
@@ -68,6 +67,8 @@ impl Check<'_> {
         let asked_for = which.clone();
         // `demands_situations` says whether the check is also judged by what never happened in it.
         let (which, demands_situations) = environment.choose(which);
+        let mut goal = self.demands.goal(self.runner.scenario(), self.profile, self.engine_of);
+        goal.is_sample = !demands_situations;
         // In a partition of a check on many machines, this has the journal.
         let mut share = match (&which, environment.partition) {
             (Which::Seeds(seeds), Some(partition)) if seeds.len() > 1 => {
@@ -97,52 +98,42 @@ impl Check<'_> {
         let regressions = tally.chained.0;
         let ran = ran.and_then(|()| match which {
             Which::Plan(file) => runs.file(&file, &mut tally),
-            Which::Seeds(seeds) if seeds.is_empty() => Err(SetupError::NoSeeds.into()),
-            Which::Seeds(seeds) if demands_situations && share.is_none() => {
-                runs.seeds(seeds.clone(), None, &mut tally)?;
-                runs.make_up_for_light_seeds(&seeds, &mut tally)
+            Which::Seeds(seeds) if seeds.is_empty() && !(self.extent)(&goal, &tally).has_no_trial => {
+                Err(SetupError::NoSeeds.into())
             }
-            Which::Seeds(seeds) => runs.seeds(seeds, share.as_mut(), &mut tally),
+            Which::Seeds(seeds) => runs.seeds(&goal, seeds, share.as_mut(), &mut tally),
         });
         runs.end_workers();
         let checked = Checked::of(&tally, runs.seeds, runs.regressions);
-        let missed = self.demands.missed(&checked);
+        let extent = (self.extent)(&goal, &tally);
         if let Some(share) = share {
             // What was never tested is judged after merging.
             let failure = ran.as_ref().err().map(|error| (share.place, error.to_string()));
             let written = share.end(&part::End {
                 regressions,
+                missed: goal.unmet(&tally),
                 tested: tally.tested,
-                missed,
+                faults: tally.faults,
                 failure,
-                strict: self.demands.is_strict,
+                strict: goal.is_strict,
                 cut_short: tally.cut_short,
                 undecided: runs.undecided,
+                goal,
+                routes: extent.routes.clone(),
+                trials: tally.trials,
+                extent,
             });
             return ran.and(written.map_err(CheckError::from)).map(|()| checked);
         }
         ran?;
-        if let Some(claims) = self.runner.claims() {
-            tally.tested.routes.settle(&claims, tally.trials.keys().copied());
-        }
-        summarise(self, &tally.tested);
-        warn_of_programs(&tally.tested);
+        tally.gaps = runs.undecided;
+        extent.record_in(&mut tally);
+        let verdict = Verdict::of(&goal, &extent, &tally, CampaignEnd::SeedsDone);
+        summary::print(self, &tally, &verdict, checked.seeds.len());
         workflows::save_variants(self, &tally);
-        for sentence in tally.cut_short.sentences() {
-            print_uncaptured(&format!("accepted in {}: {sentence}", test().as_deref().unwrap_or("this check")));
-        }
-        if tally.seeds > 0 && tally.cut_short.seeds() == tally.seeds {
-            runs.undecided.push(ALL_CUT_SHORT.to_owned());
-        }
-        if !runs.undecided.is_empty() {
-            return Err(CheckError::Inconclusive { missed: runs.undecided, seeds: tally.seeds.max(1) as usize });
-        }
-        if demands_situations {
-            let verdict = Verdict::of_check(&tally, Some(missed), self.demands.is_strict);
-            warn(&verdict, checked.seeds.len());
-            if verdict.conclusion == Conclusion::Inconclusive {
-                return Err(CheckError::Inconclusive { missed: reasons(&verdict), seeds: checked.seeds.len() });
-            }
+        if verdict.conclusion() != Conclusion::Passed {
+            let seeds = if tally.has_run_saved_plan { tally.seeds.max(1) } else { tally.seeds } as usize;
+            return Err(CheckError::Inconclusive { missed: summary::reasons(&tally, &verdict), seeds });
         }
         Ok(checked)
     }
@@ -185,84 +176,3 @@ impl Check<'_> {
     }
 }
 
-/// Why a check is inconclusive, in sentences.
-pub(super) fn reasons(verdict: &Verdict) -> Vec<String> {
-    let mut reasons = verdict.untested.clone();
-    if let Some(last) = reasons.iter_mut().rfind(|it| verdict.unreached.contains(it) && !report::has_remedy(it)) {
-        last.push_str(" (if that is meant, name it in `.untested([…])`)");
-    }
-    reasons
-}
-
-fn warn(verdict: &Verdict, seeds: usize) {
-    if !verdict.doubts().is_empty() {
-        let plain = Plain::default();
-        report::warn_of_suspicious(&plain, test().as_deref().unwrap_or("this check"), verdict.doubts(), "");
-        print_uncaptured(&plain.text());
-    }
-    if verdict.warnings().is_empty() {
-        return;
-    }
-    let plain = Plain::default();
-    let runs = format!("{seeds} seeds{}", test().map(|test| format!(" of {test}")).unwrap_or_default());
-    report::warn(&plain, &runs, verdict.warnings(), ".untested([…])", "`.strict()`, the test");
-    print_uncaptured(&plain.text());
-}
-
-fn warn_of_programs(tested: &Tested) {
-    let advised = |Warning { text, property, .. }| match enforcement_of(&property) {
-        Enforcement::WithCheck => {
-            format!("{text}\nTo fail there and get a report, demand the property with `.always(Warning::…)`.")
-        }
-        _ => text,
-    };
-    let parked = tested.parked();
-    let suspicious: Vec<_> = tested.probable_mistakes().into_iter().map(advised).collect();
-    if !parked.is_empty() || !suspicious.is_empty() || !tested.routes.is_empty() {
-        let (plain, runs) = (Plain::default(), test().unwrap_or_else(|| "this check".to_owned()));
-        tested.routes.print(&plain);
-        report::warn_of_parked(&plain, &runs, &parked);
-        report::warn_of_suspicious(&plain, &runs, &suspicious, "");
-        print_uncaptured(&plain.text());
-    }
-}
-
-/// Prints directly to stderr. Cargo captures what `eprintln!` writes, and drops it if the test passes.
-pub(super) fn print_uncaptured(text: &str) {
-    let _ = io::stderr().write_all(format!("{text}\n").as_bytes());
-}
-
-/// Prints a summary of the runs. Cargo shows it if the test fails, or with `--nocapture`.
-#[expect(clippy::print_stderr, reason = "it is the summary of a test")]
-fn summarise(check: &Check<'_>, tested: &Tested) {
-    /// A test has no `--stats`, so its lines are long enough for a few names of each kind.
-    const UNJUDGED_CHARS_MAX: usize = 400;
-    let (plain, invariants) = (Plain::default(), check.demands.invariants());
-    let (mut lines, unwatched) = (tested.invariants.table(), tested.invariants.unwatched());
-    lines.extend((!invariants.is_empty()).then(|| invariants.join(", ")));
-    for (index, line) in lines.iter().enumerate() {
-        plain.print(Layout::Status(if index == 0 { "invariants" } else { "" }), line);
-    }
-    let idle = tested.invariants.idle_rules();
-    if !idle.is_empty() {
-        plain.print(Layout::Status("never ran"), &report::within(UNJUDGED_CHARS_MAX, &idle));
-    }
-    // It is unknown which types a closure of `promise` examines.
-    let (types, hint) =
-        if invariants.is_empty() { (&unwatched[..], "") } else { (&[][..], " (promises were not asked)") };
-    let unjudged = tested.invariants.unjudged(&tested.untried_routes(), types, UNJUDGED_CHARS_MAX, hint);
-    for (index, line) in unjudged.iter().enumerate() {
-        plain.print(Layout::Status(if index == 0 { "unjudged" } else { "" }), line);
-    }
-    tested.print_answers(&plain);
-    tested.print_incidents(&plain);
-    if lines.is_empty() && has_bus(check.runner.scenario()) && tested.routes.is_empty() {
-        plain.print(Layout::Sentence, "you have declared no invariant; add one with `.declare(…)`");
-    }
-    eprintln!("{}", plain.text());
-}
-
-/// The name of the test, which is that of its thread.
-pub(super) fn test() -> Option<String> {
-    std::thread::current().name().filter(|name| *name != "main").map(str::to_owned)
-}

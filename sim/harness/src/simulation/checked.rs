@@ -40,7 +40,7 @@ impl Checked {
     /// The totals over these seeds and this many saved plans.
     pub(super) fn of(tally: &Tally, seeds: Vec<u64>, regressions: usize) -> Self {
         let (succeeded, refused, skipped) = tally.answers;
-        let begun = tally.families.iter().map(|(family, (begun, _))| (*family, *begun));
+        let begun = Family::ALL.iter().filter_map(|family| Some((*family, *tally.faults.get(family.name())?)));
         Self {
             seeds,
             regressions,
@@ -52,7 +52,7 @@ impl Checked {
             refused,
             skipped,
             faults: begun.filter(|(_, begun)| *begun > 0).collect(),
-            checks: tally.properties.iter().map(|(name, (_, checks))| (*name, *checks)).collect(),
+            checks: tally.checks.iter().map(|(name, checks)| (crate::intern(name), *checks)).collect(),
             met: tally.marks.clone(),
         }
     }

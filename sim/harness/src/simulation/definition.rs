@@ -12,7 +12,7 @@ use dacapo_properties::{
 use super::{check::Check, demands::Demands, error::SetupError, faults::Faults, planned::Planned, shape::Shape};
 use crate::{
     actions::{Actions, final_reads},
-    campaign::mix::Mix,
+    campaign::{extent::Extent, mix::Mix},
     engine::Engine,
     plan::requests::INSPECTIONS_FROM,
     profile::Profile,
@@ -160,6 +160,7 @@ impl Definition {
             change: &|_| {},
             engine_of: &|_| Engine::default(),
             demands: &self.demands,
+            extent: &|_, _| Extent::default(),
             shrink_within: self.shrink_within,
             jobs: 1,
             twice: self.twice,

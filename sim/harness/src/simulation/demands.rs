@@ -1,15 +1,14 @@
 //! What a test demands of its runs.
 
-use dacapo_properties::Property;
+use dacapo_properties::{Property, Scenario};
 use dacapo_service::invariants::Declarations;
 
 use super::{
-    checked::Checked,
     error::SetupError,
     promise::{Always, Eventually, PropertyFactory},
     situation::Sometimes,
 };
-use crate::{acceptance::Acceptance, campaign::verdict::never_began, fault::Family};
+use crate::{acceptance::Acceptance, campaign::goal::Goal, engine::Engine, fault::Family, profile::Profile};
 
 /// What a test demands of its runs: properties that hold in each, and situations that happen in at least one.
 #[derive(Clone, Default)]
@@ -96,14 +95,12 @@ impl Demands {
         self.promises.iter().map(|make| make().name()).collect()
     }
 
-    /// What never happened, and what was never checked, in sentences.
-    pub(super) fn missed(&self, checked: &Checked) -> Vec<String> {
-        let never = self.situations.iter().filter(|situation| checked.met.count(situation.name) == 0);
-        let mut missed: Vec<String> = never.map(|it| format!("`{}` never happened", it.name)).collect();
-        let promises = self.invariants().into_iter();
-        let idle = promises.filter(|name| checked.checks.get(name).is_none_or(|checks| *checks == 0));
-        missed.extend(idle.map(|name| format!("`{name}` was never checked")));
-        missed.extend(never_began(&self.faults, |family| checked.faults.contains_key(&family)));
-        missed
+    /// The goal of a check that draws its plans from `profile`.
+    pub(super) fn goal(&self, scenario: &dyn Scenario, profile: &Profile, engine_of: &dyn Fn(u64) -> Engine) -> Goal {
+        let mut goal = Goal::of(scenario, profile, self.faults.clone(), self.mix, engine_of);
+        goal.situations = self.situations.iter().map(|situation| situation.name.to_owned()).collect();
+        goal.properties = self.invariants().into_iter().map(str::to_owned).collect();
+        goal.is_strict = self.is_strict;
+        goal
     }
 }

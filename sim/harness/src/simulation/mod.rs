@@ -17,6 +17,7 @@
 //! | [`planned`] | faults at a time that the test chooses |
 //! | `which` | which seeds or plan to run, and how the environment overrides that |
 //! | `checked`, `error`, `failure` | the results of a check |
+//! | `summary` | what a check prints |
 //! | `part` | a check on many machines |
 //! | `picture` | the run of a failure as a page |
 //! | `save` | where the plans and pictures of failures are saved |
@@ -39,6 +40,7 @@ mod save;
 mod seen;
 mod shape;
 mod situation;
+mod summary;
 mod which;
 mod workers;
 mod workflows;

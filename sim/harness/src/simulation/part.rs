@@ -10,13 +10,17 @@ use dacapo_core::{digest::digest_of, trace::Fingerprint};
 use serde::{Deserialize, Serialize};
 
 use super::{
-    check::{Check, reasons},
+    check::Check,
+    summary::reasons,
     error::{CheckError, SetupError},
     save,
 };
 use crate::{
     acceptance::CutShort,
     campaign::{
+        end::CampaignEnd,
+        extent::Extent,
+        goal::Goal,
         tally::Tally,
         verdict::{Conclusion, Verdict},
     },
@@ -58,6 +62,17 @@ pub(super) struct End {
     /// The runs that decide nothing, in sentences.
     #[serde(default)]
     pub(super) undecided: Vec<String>,
+    #[serde(default)]
+    pub(super) goal: Goal,
+    #[serde(default)]
+    pub(super) extent: Extent,
+    /// The next three are those of its extent and its tally.
+    #[serde(default)]
+    pub(super) routes: BTreeMap<String, String>,
+    #[serde(default)]
+    pub(super) faults: BTreeMap<String, u64>,
+    #[serde(default)]
+    pub(super) trials: BTreeMap<u64, Vec<String>>,
 }
 
 /// The combined result of all partitions of a check.
@@ -88,11 +103,6 @@ pub struct MergedCheck {
 }
 
 impl MergedCheck {
-    /// Judges the journals of one check.
-    pub fn of(merged: &Merged) -> Result<Self, JournalError> {
-        Self::judged(merged, false)
-    }
-
     /// Judges the journals of one check; with `strict`, as if the test were strict.
     #[doc(hidden)]
     pub fn judged(merged: &Merged, strict: bool) -> Result<Self, JournalError> {
@@ -107,7 +117,13 @@ impl MergedCheck {
         }
         // Something is missed only if every partition has missed it.
         let mut missed = ends.first().map(|end| end.missed.clone()).unwrap_or_default();
+        let mut extent = Extent::merged(ends.iter().map(|end| &end.extent));
         for end in &ends {
+            extent.routes.extend(end.routes.clone());
+            tally.trials.extend(end.trials.clone());
+            for (kind, begun) in &end.faults {
+                *tally.faults.entry(kind.clone()).or_default() += begun;
+            }
             tally.tested.add(&end.tested);
             tally.cut_short.0.extend(end.cut_short.0.iter().cloned());
             missed.retain(|sentence| end.missed.contains(sentence));
@@ -116,17 +132,21 @@ impl MergedCheck {
         tally.cut_short.0.sort();
         tally.cut_short.0.dedup();
         let undecided: BTreeSet<&String> = ends.iter().flat_map(|end| &end.undecided).collect();
-        let missed = (failure.is_none() && whole.demands_situations).then_some(missed);
-        let verdict = Verdict::of_check(&tally, missed, strict || ends.iter().any(|end| end.strict));
+        tally.gaps.extend(undecided.iter().map(|sentence| (*sentence).clone()));
+        extent.record_in(&mut tally);
+        let mut goal = ends.first().map(|end| end.goal.clone()).unwrap_or_default();
+        goal.is_strict = strict || ends.iter().any(|end| end.strict);
+        goal.is_sample = failure.is_some() || !whole.demands_situations;
+        goal.unmet_in_partitions = Some(missed);
+        let verdict = Verdict::of(&goal, &extent, &tally, CampaignEnd::SeedsDone);
         let conclusion = match failure {
             Some(_) => Conclusion::Violated,
             None if !merged.differing.is_empty() => Conclusion::NotDeterministic,
-            None if !undecided.is_empty() => Conclusion::Inconclusive,
-            None => verdict.conclusion,
+            None => verdict.conclusion(),
         };
         let seeds = (tally.passed() as usize).saturating_sub(undecided.len());
         let warnings = verdict.warnings().to_vec();
-        let untested = undecided.into_iter().cloned().chain(reasons(&verdict)).collect();
+        let untested = reasons(&tally, &verdict);
         let parked = tally.tested.parked();
         let (accepted, mut suspicious) = (tally.cut_short.sentences(), tally.tested.suspicious());
         suspicious.extend_from_slice(verdict.doubts());

@@ -14,26 +14,25 @@ use dacapo_core::{
 
 use super::{
     alarm::Alarm,
-    check::{Check, print_uncaptured, test},
-    checked::Checked,
+    check::Check,
+    summary::{print_uncaptured, test},
     error::{CheckError, SetupError},
     failure::Failure,
     picture, save,
     which::Environment,
-    workers::{self, Pool},
+    workers::{self, TestWorkers},
 };
 use crate::{
     acceptance::Acceptance,
     campaign::{
         detailed::DetailedRun,
         examination::Examination,
-        mix,
+        goal::Goal,
         pulse::Pulse,
         result::{FinishedRun, SeedFailure, SeedResult},
         schedule::{Schedule, Workers},
         seed::SeedRunner,
         tally::Tally,
-        verdict::Verdict,
     },
     engine::phases::BEYOND_LIMITS,
     explain,
@@ -104,7 +103,7 @@ pub(super) struct Runs<'a> {
     environment: Environment,
     tester: Tester,
     pub(super) alarm: Alarm,
-    workers: Option<Pool>,
+    workers: Option<TestWorkers>,
     began: (SystemClock, Timestamp),
     /// The runs without a verdict, in sentences.
     pub(super) undecided: Vec<String>,
@@ -126,7 +125,7 @@ impl Workers<CheckError> for Runs<'_> {
     fn start(&mut self, seed: u64) -> Result<(), CheckError> {
         self.advise_if_slow();
         // The first plan is never taken from a worker, since it is run twice, and again at the end.
-        self.latest = self.workers.as_ref().filter(|_| self.first.is_some()).and_then(|workers| workers.passed(seed));
+        self.latest = self.workers.as_mut().filter(|_| self.first.is_some()).and_then(|workers| workers.passed(seed));
         if self.latest.is_some() {
             return Ok(());
         }
@@ -151,6 +150,10 @@ impl Workers<CheckError> for Runs<'_> {
             self.seeds.push(result.seed);
         }
     }
+
+    fn announce_round(&mut self, seeds: &[u64], _: &Tally) {
+        self.offer(seeds, Partition::WHOLE);
+    }
 }
 
 impl<'a> Runs<'a> {
@@ -166,15 +169,15 @@ impl<'a> Runs<'a> {
     pub(super) fn serve_if_worker(&mut self) {
         let check = self.check;
         workers::serve_if_worker(&|seed| digest_of_plan(check, seed), &mut |seed| {
-            let plan = check.draw(seed).ok()?;
-            let run = self.examine(&plan, Origin::Seed, false, &|_| {}).ok()?;
-            run.result.failure.is_none().then_some(SeedResult { seed, ..run.result })
+            // The check runs a seed again that has not passed, and then reports its error.
+            let run = check.draw(seed).ok().and_then(|plan| self.examine(&plan, Origin::Seed, false, &|_| {}).ok());
+            let unusable = || SeedResult::unusable(seed, (check.engine_of)(seed), String::new());
+            run.map_or_else(unusable, |run| SeedResult { seed, ..run.result })
         });
     }
 
     pub(super) fn start_workers(&mut self, seeds: &[u64]) {
-        let sample = seeds.first().and_then(|seed| Some((*seed, digest_of_plan(self.check, *seed)?)));
-        self.workers = sample.and_then(|sample| Pool::start(seeds.len(), sample));
+        self.workers = TestWorkers::start(seeds, &|seed| digest_of_plan(self.check, seed));
     }
 
     pub(super) fn end_workers(&mut self) {
@@ -182,10 +185,10 @@ impl<'a> Runs<'a> {
     }
 
     /// Hands the partition's seeds to the workers, except for the first plan of the check, which is run here.
-    fn offer(&self, seeds: &[u64], partition: Partition) {
-        if let Some(workers) = &self.workers {
+    fn offer(&mut self, seeds: &[u64], partition: Partition) {
+        if let Some(workers) = &mut self.workers {
             let own = partition.deal(seeds.iter().copied(), self.check.engine_of).map(|(_, seed)| seed);
-            workers.offer(own.skip(usize::from(self.first.is_none())));
+            own.skip(usize::from(self.first.is_none())).for_each(|seed| workers.pool.submit(seed));
         }
     }
 
@@ -205,32 +208,15 @@ impl<'a> Runs<'a> {
 
     pub(super) fn seeds(
         &mut self,
+        goal: &Goal,
         seeds: Vec<u64>,
         share: Option<&mut Share>,
         tally: &mut Tally,
     ) -> Result<(), CheckError> {
         self.offer(&seeds, share.as_deref().map_or(Partition::WHOLE, Share::partition));
         let (seeds, engine_of) = (&mut seeds.into_iter(), self.check.engine_of);
-        Schedule { seeds, engine_of, keep_going: false, until_covered: None, share }.run(self, tally)?;
+        Schedule { goal, seeds, engine_of, keep_going: false, until_covered: None, share }.run(self, tally)?;
         self.rerun_first(tally)
-    }
-
-    /// A *light* seed has only some of the faults. While the check would be inconclusive, this runs further rounds of seeds.
-    pub(super) fn make_up_for_light_seeds(&mut self, seeds: &[u64], tally: &mut Tally) -> Result<(), CheckError> {
-        let Check { demands, runner, engine_of, .. } = *self.check;
-        if !demands.mix.applies_to(runner.scenario()) {
-            return Ok(());
-        }
-        for round in mix::making_up_for(runner.scenario(), seeds) {
-            let missed = demands.missed(&Checked::of(tally, self.seeds.clone(), self.regressions));
-            if Verdict::of_check(tally, Some(missed), demands.is_strict).untested.is_empty() {
-                break;
-            }
-            self.offer(&round, Partition::WHOLE);
-            let seeds = &mut round.into_iter();
-            Schedule { seeds, engine_of, keep_going: false, until_covered: None, share: None }.run(self, tally)?;
-        }
-        Ok(())
     }
 
     /// Runs the first plan once more after all seeds. A dependence on a clock in whole seconds, on a written file or on a global
@@ -316,6 +302,7 @@ impl<'a> Runs<'a> {
                 .push(format!("an accepted finding cut {whose} short ({reason}); remove the plan or the acceptance"));
         }
         tally.add_run(&result);
+        tally.has_run_saved_plan = true;
         Ok(())
     }
 

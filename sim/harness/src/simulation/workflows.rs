@@ -5,7 +5,8 @@ use std::fs;
 use dacapo_core::workflow::ReachedVariants;
 
 use super::{
-    check::{Check, print_uncaptured, test},
+    check::Check,
+    summary::{print_uncaptured, test},
     save,
 };
 use crate::{campaign::tally::Tally, workflows::Origin};

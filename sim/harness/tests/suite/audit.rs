@@ -75,6 +75,7 @@ fn check(runner: &Leaking, is_strict: bool) -> Result<Checked, CheckError> {
         engine_of: &|_| Engine::default(),
         demands: &demands,
         shrink_within: Duration::ZERO,
+        extent: &|_, _| dacapo_harness::campaign::extent::Extent::default(),
         jobs: 1,
         twice: false,
         regressions: None,

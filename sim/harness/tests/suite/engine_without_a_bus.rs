@@ -152,6 +152,7 @@ fn a_check_without_faults_passes_and_reports_what_it_saw() {
         engine_of: &|_| Engine::default(),
         demands: &counters.demands,
         shrink_within: Duration::ZERO,
+        extent: &|_, _| dacapo_harness::campaign::extent::Extent::default(),
         jobs: 1,
         twice: true,
         regressions: None,

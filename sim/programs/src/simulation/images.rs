@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use super::Simulation;
-use crate::{CheckError, Checked, compose::pins_in, images};
+use crate::{compose::pins_in, images};
 
 impl Simulation {
     /// Reads its compose files again if its test is one of their services.
@@ -19,14 +19,6 @@ impl Simulation {
         self.test = self.test.with_lists_of(compose.test());
         self.substitutes = compose.substitutes().to_vec();
         self
-    }
-
-    /// Makes a strict check inconclusive if something else was substituted for an image.
-    pub(super) fn judge_substitutes(&self, checked: Checked) -> Result<Checked, CheckError> {
-        if self.definition.demands.is_strict && !self.substitutes.is_empty() {
-            return Err(CheckError::Inconclusive { missed: self.substitutes.clone(), seeds: checked.seeds.len() });
-        }
-        Ok(checked)
     }
 
     /// Prints a note for each image that differs from the one with which a saved plan was found.

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use dacapo_harness::{
     Outcome, Plan, PlanError, Profile, RunOptions, Runner,
     simulation::{Check, CheckError, Checked, Environment, SetupError, Which},
-    tested::ledger::Claims,
+    campaign::{extent::Extent, goal::Goal, tally::Tally},
     verify::Calls,
 };
 use dacapo_properties::Scenario;
@@ -47,25 +47,40 @@ impl Simulation {
             let last = seeds.iter().max().copied().unwrap_or_default();
             trials.seeds = suite.seeds_from(1).take(last as usize).collect();
             seeds.retain(|seed| (1..=trials.seeds.len() as u64).contains(seed));
-            if suite.is_empty() {
-                return Err(CheckError::Inconclusive { missed: vec![Suite::EMPTY.to_owned()], seeds: 0 });
-            }
             seeds.iter().try_for_each(|seed| suite.plan(trials.seeds[*seed as usize - 1]).map(drop)).map_err(wrong)?;
             suite.left_out().iter().for_each(|line| print("left out", line));
             trials.suite = Some(suite);
         }
         let jobs = std::thread::available_parallelism().map_or(1, usize::from);
         let attended = crate::hold::of_test(&trials)?;
-        let checked =
-            Check { jobs, ..self.definition.check(attended.as_deref().unwrap_or(&trials)) }.run(which, environment);
+        let extent = |goal: &Goal, tally: &Tally| {
+            let (substitutes, is_in_doubt) = (self.substitutes.iter().cloned().collect(), runs.branches().are_in_doubt());
+            Extent { substitutes, is_in_doubt, ..trials.extent(goal, tally).unwrap_or_default() }
+        };
+        let check = self.definition.check(attended.as_deref().unwrap_or(&trials));
+        let checked = Check { jobs, extent: &extent, ..check }.run(which, environment);
         for (label, line) in trials.suite.iter().flat_map(Suite::use_of_snapshots) {
             print(label, &line);
         }
-        let checked = checked?;
-        if runs.branches().are_in_doubt() {
-            return Err(CheckError::Inconclusive { missed: vec![Suite::DOUBT.to_owned()], seeds: checked.seeds.len() });
+        checked
+    }
+}
+
+impl Trials {
+    /// The suite's extent, with its own seeds replaced by the numbers of their trials.
+    fn extent(&self, goal: &Goal, tally: &Tally) -> Option<Extent> {
+        let suite = self.suite.as_ref()?;
+        let mut extent = Extent { seeds_by_route: None, ..suite.extent(goal, tally, goal.judges_coverage()) };
+        let claims = extent.claims.as_mut()?;
+        let all = claims.requests.iter_mut().chain(&mut claims.rivals);
+        let mut claimed: Vec<&mut u64> = all.flat_map(|it| it.seeds.iter_mut().chain(&mut it.holds)).collect();
+        claimed.sort();
+        let mut numbered = suite.seeds_from(1).zip(1..).peekable();
+        for seed in claimed {
+            while numbered.next_if(|(own, _)| *own < *seed).is_some() {}
+            *seed = numbered.peek().map_or(u64::MAX, |(_, number)| *number);
         }
-        Ok(checked)
+        Some(extent)
     }
 }
 
@@ -82,21 +97,6 @@ impl Runner for Trials {
         let number = seed.checked_sub(1).and_then(nth).or_else(|| nth(seed % suite.count().unwrap_or(1)));
         let number = number.expect("the suite has a trial");
         Plan { seed, ..suite.plan(number).unwrap_or_else(|why| panic!("{why}")) }
-    }
-
-    /// Returns the suite's claims, with its own seeds replaced by the numbers of their trials.
-    fn claims(&self) -> Option<Claims> {
-        let suite = self.suite.as_ref()?;
-        let mut claims = suite.claims();
-        let all = claims.requests.iter_mut().chain(&mut claims.rivals);
-        let mut claimed: Vec<&mut u64> = all.flat_map(|it| it.seeds.iter_mut().chain(&mut it.holds)).collect();
-        claimed.sort();
-        let mut numbered = suite.seeds_from(1).zip(1..).peekable();
-        for seed in claimed {
-            while numbered.next_if(|(own, _)| *own < *seed).is_some() {}
-            *seed = numbered.peek()?.1;
-        }
-        Some(claims)
     }
 
     fn run(&self, plan: &Plan, options: &RunOptions) -> Result<Outcome, PlanError> {

@@ -38,6 +38,7 @@ mod conflicts;
 pub(super) mod crashes;
 mod equivalence;
 mod estimate;
+mod extent;
 mod holds;
 mod likeness;
 mod order;
@@ -143,14 +144,6 @@ enum Rivalry {
 }
 
 impl Suite {
-    /// Why it has no trials.
-    pub const EMPTY: &str =
-        "the test has no request that changes something and succeeds; add one, and a read that shows its effect";
-
-    /// Why its trials prove nothing, if it [is in doubt](Self::is_in_doubt).
-    pub const DOUBT: &str = "a run from a snapshot has failed its check, so earlier ones may have hidden a finding; \
-                             run again with DACAPO_SNAPSHOT_MB=0";
-
     /// Records the test and learns from it. `change` gives all plans their settings; `print` gets labels and lines for people, and
     /// `save` a new recording as HAR.
     pub fn learn(

@@ -2,17 +2,12 @@
 //!
 //! * A **profile** is missed if the kind of fault that it exists for never began, or if trials have none of its kinds.
 //! * A **named kind** is missed if trials do not support it, or if no trial of a whole test had it. Without a test, a named kind
-//!   that never began makes any campaign inconclusive (`profile::never_began`).
+//!   that never began makes any campaign inconclusive (`Goal::unmet`).
 //! * **All faults** are missed if none was active while a client ran, a request waited or an event was handled. A short campaign with
 //!   light seeds only gets a warning, since those may have no fault at all. It also gets one if it had only the faults of light seeds.
 
-use dacapo_harness::{
-    campaign::{end::CampaignEnd, mix, tally::Tally},
-    tested::TrialKind,
-};
-use dacapo_sim::{Family, Profile};
-
-use super::{CampaignInfo, profile};
+use super::{end::CampaignEnd, extent::Extent, goal::Goal, mix, tally::Tally};
+use crate::{fault::Family, tested::TrialKind};
 
 /// The kinds of faults that trials have.
 const TRIAL_FAULTS: [Family; 3] = [Family::CrashInstance, Family::Reset, Family::PowerCut];
@@ -32,71 +27,58 @@ const MAIN_KINDS: [(&str, Family); 4] = [
     ("follower", Family::Follower),
 ];
 
-struct MissedFault {
-    name: String,
+/// The requested faults that have tested nothing.
+#[derive(Default)]
+pub(super) struct MissedFaults {
+    pub(super) gaps: Vec<MissedFault>,
+    /// The warning for a short campaign with light seeds.
+    pub(super) doubt: Option<String>,
+}
+
+pub(super) struct MissedFault {
+    pub(super) name: String,
     /// Why the fault was missed, and what to do.
-    sentence: String,
+    pub(super) sentence: String,
 }
 
-/// Adds the missed faults to the verdict, if the campaign is no partition and has run to its end.
-pub(super) fn add_to_verdict(info: &mut CampaignInfo<'_>, tally: &Tally) -> anyhow::Result<()> {
-    let has_test = info.subject.has_test();
-    let has_stopped = info.ended == CampaignEnd::Interrupted || (!has_test && !tally.failed.is_empty());
-    if has_stopped || tally.is_part || tally.seeds == 0 || !tally.gaps.is_empty() {
-        return Ok(());
-    }
-    let profile = profile::parse(info.profile)?;
-    let has_light_seeds = !has_test && profile::mix(info.subject, info.profile).applies_to(&*info.subject.scenario()?);
-    let is_short = tally.seeds < mix::TURNS;
-    let mut missed = Vec::new();
-    if has_test {
-        missed.extend(in_trials(&profile, tally, info.cut.is_none()));
-    } else if has_light_seeds && is_short {
-        if let Some(idle) = idle_faults(&profile, tally) {
-            info.verdict.add_doubt(idle.sentence);
-        } else if has_only_light_faults(tally) {
-            info.verdict.add_doubt(ONLY_LIGHT_FAULTS.to_owned());
+impl MissedFaults {
+    /// None is missed unless the campaign has run to its end.
+    pub(super) fn of(goal: &Goal, extent: &Extent, tally: &Tally, ended: CampaignEnd) -> Self {
+        let mut missed = Self::default();
+        let has_stopped = ended == CampaignEnd::Interrupted || (!extent.has_test && !tally.failed.is_empty());
+        if has_stopped || tally.seeds == 0 {
+            return missed;
         }
-    } else {
-        missed.extend(idle_faults(&profile, tally));
+        if extent.has_test {
+            missed.gaps = in_trials(goal, tally, !extent.is_cut(tally, ended));
+        } else if goal.has_light_seeds && tally.seeds < mix::TURNS {
+            let only_light = || has_only_light_faults(tally).then(|| ONLY_LIGHT_FAULTS.to_owned());
+            missed.doubt = idle_faults(goal, tally).map(|idle| idle.sentence).or_else(only_light);
+        } else {
+            missed.gaps.extend(idle_faults(goal, tally));
+        }
+        missed.gaps.extend(missed_profile(goal, tally, extent.has_test));
+        missed
     }
-    missed.extend(missed_profile(&profile, tally, info.subject.is_programs(), has_test));
-    for MissedFault { name, sentence } in missed {
-        info.verdict.add_gap(sentence);
-        info.missed_faults.push(name);
-    }
-    Ok(())
-}
-
-/// Whether no fault has hit any work, although the campaign is long enough to have had seeds with all faults.
-pub(super) fn lacks_faults(profile: &Profile, tally: &Tally) -> bool {
-    tally.seeds >= mix::TURNS && idle_faults(profile, tally).is_some()
 }
 
 fn has_only_light_faults(tally: &Tally) -> bool {
-    let mut begun = Family::ALL.iter().filter(|kind| has_begun(**kind, tally));
+    let mut begun = Family::ALL.iter().filter(|kind| tally.has_begun(**kind));
     tally.seeds >= SEEDS_WITH_ALL_FAULTS && begun.all(|kind| mix::is_of_light_seeds(*kind))
 }
 
-fn has_begun(kind: Family, tally: &Tally) -> bool {
-    tally.faults.get(kind.name()).is_some_and(|begun| *begun > 0)
-}
-
-fn missed_profile(profile: &Profile, tally: &Tally, is_of_programs: bool, has_test: bool) -> Option<MissedFault> {
-    let name = profile.name.split(':').next()?;
-    let has = |kind: &Family| profile.families.contains_key(kind);
+fn missed_profile(goal: &Goal, tally: &Tally, has_test: bool) -> Option<MissedFault> {
+    let name = goal.profile.split(':').next()?;
     let main_kind = MAIN_KINDS.into_iter().find(|(own, _)| *own == name).map(|(_, kind)| kind);
-    let has_no_faults = profile.families.is_empty();
-    let names_kinds = || !profile::named_kinds(&profile.name).is_empty();
-    let fits_trials = main_kind.is_none() && TRIAL_FAULTS.iter().any(has);
-    let why = if profile.is_of_cluster() && is_of_programs {
+    let fits_trials = main_kind.is_none() && TRIAL_FAULTS.iter().any(|kind| goal.kinds.contains(kind));
+    let why = if goal.is_of_programs && goal.kinds.iter().any(|kind| kind.is_of_cluster()) {
         "programs get no cluster of buses; use another profile".to_owned()
-    } else if has_no_faults || names_kinds() {
+    } else if goal.kinds.is_empty() || !goal.named_kinds.is_empty() {
         return None;
     } else if has_test && !fits_trials {
         NOT_IN_TRIALS.to_owned()
     } else {
-        let kind = main_kind.filter(|kind| !has_begun(*kind, tally))?;
+        let kind = main_kind.filter(|kind| !tally.has_begun(*kind))?;
         format!("no fault of the kind `{kind}` ever began; `dacapo list faults` says what can meet it")
     };
     Some(MissedFault {
@@ -106,13 +88,13 @@ fn missed_profile(profile: &Profile, tally: &Tally, is_of_programs: bool, has_te
 }
 
 /// Returns the named kinds of faults that no trial has had. `is_whole` says whether all trials have run.
-fn in_trials(profile: &Profile, tally: &Tally, is_whole: bool) -> Vec<MissedFault> {
+fn in_trials(goal: &Goal, tally: &Tally, is_whole: bool) -> Vec<MissedFault> {
     // A failed call to an external service and the restart of an idle program count too, but are not faults of a plan.
     let has_restarts = tally.tested.exposure.is_some_and(|exposure| exposure.runs_with_restart > 0);
     let has_failed_calls = tally.tested.routes.rows().any(|row| row.trials(TrialKind::Provider).is_some());
     let mut missed = Vec::new();
-    for kind in profile::named_kinds(&profile.name) {
-        let has_happened = has_begun(kind, tally)
+    for &kind in &goal.named_kinds {
+        let has_happened = tally.has_begun(kind)
             || (kind == Family::Reset && has_failed_calls)
             || (kind == Family::CrashInstance && has_restarts);
         let why = if !TRIAL_FAULTS.contains(&kind) {
@@ -131,11 +113,11 @@ fn in_trials(profile: &Profile, tally: &Tally, is_whole: bool) -> Vec<MissedFaul
 }
 
 /// Reports all faults as missed if the runs had both faults and work, but never at the same time.
-fn idle_faults(profile: &Profile, tally: &Tally) -> Option<MissedFault> {
+fn idle_faults(goal: &Goal, tally: &Tally) -> Option<MissedFault> {
     const SENTENCE: &str = "no fault met a running client or request; let clients work for DACAPO_SECONDS, send more \
                             requests, or run more seeds";
     let exposure = tally.tested.exposure?;
-    let has_faults = !profile.families.is_empty() || !tally.faults.is_empty();
+    let has_faults = !goal.kinds.is_empty() || !tally.faults.is_empty();
     let were_idle = has_faults && exposure.runs_with_work > 0 && exposure.runs_with_fault_at_work == 0;
     were_idle.then(|| MissedFault { name: "requests under faults".to_owned(), sentence: SENTENCE.to_owned() })
 }
@@ -144,8 +126,11 @@ fn idle_faults(profile: &Profile, tally: &Tally) -> Option<MissedFault> {
 mod tests {
     use super::*;
 
-    fn named(name: &str) -> Profile {
-        profile::parse(name).unwrap()
+    fn named(name: &str) -> Goal {
+        let mut goal = Goal::default();
+        goal.kinds = crate::Profile::named(name).unwrap().families.into_keys().collect();
+        (goal.profile, goal.is_of_programs) = (name.to_owned(), true);
+        goal
     }
 
     fn tally_with(kind: Family) -> Tally {
@@ -156,7 +141,7 @@ mod tests {
 
     #[test]
     fn a_profile_is_missed_without_the_fault_that_it_exists_for() {
-        let is_missed = |name, begun| missed_profile(&named(name), &tally_with(begun), true, false).is_some();
+        let is_missed = |name, begun| missed_profile(&named(name), &tally_with(begun), false).is_some();
         assert!(is_missed("restore", Family::Partition) && is_missed("cluster", Family::Partition));
         assert!(is_missed("follower", Family::Partition) && !is_missed("follower", Family::Follower));
         assert!(!is_missed("restore", Family::Restore) && !is_missed("swarm", Family::Partition));
@@ -164,8 +149,9 @@ mod tests {
 
     #[test]
     fn a_kind_that_trials_have_is_missed_only_when_all_have_run() {
-        let (profile, tally) = (named("swarm:faults=pause+reset+power-cut"), tally_with(Family::PowerCut));
-        let missed = |is_whole| in_trials(&profile, &tally, is_whole).into_iter().map(|it| it.name).collect::<Vec<_>>();
+        let (mut goal, tally) = (named("swarm"), tally_with(Family::PowerCut));
+        goal.named_kinds = vec![Family::Pause, Family::Reset, Family::PowerCut];
+        let missed = |is_whole| in_trials(&goal, &tally, is_whole).into_iter().map(|it| it.name).collect::<Vec<_>>();
         assert_eq!(missed(false), ["the fault pause"]);
         assert_eq!(missed(true), ["the fault pause", "the fault reset"]);
     }
