@@ -12,7 +12,10 @@ use std::{
 };
 
 use dacapo_core::{Event, EventType, Key, ServiceName};
-use dacapo_properties::{Operation, Property, Scenario, ServiceSpec, handlers, scenario::Draw};
+use dacapo_properties::{
+    Operation, Property, Scenario, ServiceSpec, handlers,
+    scenario::{Draw, DrawnWorkload},
+};
 use dacapo_service::{
     InstanceConfig, Machine, Service as _,
     lua::{LuaLimits, LuaMachine, LuaService, LuaSettings, Script, ScriptError, SentFrom},
@@ -144,11 +147,17 @@ impl Scenario for LuaBank {
         self.scripts.iter().map(spec).collect()
     }
 
-    fn workload(&self, draw: &mut dyn Draw, customers: u32, operations: usize, duration_us: u64) -> Vec<Operation> {
+    fn workload(
+        &self,
+        draw: &mut dyn Draw,
+        customers: u32,
+        operations: usize,
+        duration_us: u64,
+    ) -> Result<DrawnWorkload, String> {
         Bank.workload(draw, customers, operations, duration_us)
     }
 
-    fn inspections(&self, operations: &[Operation], first_id: u64) -> Vec<Operation> {
+    fn inspections(&self, operations: &[Operation], first_id: u64) -> Result<Vec<Operation>, String> {
         Bank.inspections(operations, first_id)
     }
 

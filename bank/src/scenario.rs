@@ -3,7 +3,10 @@
 use std::{collections::BTreeSet, sync::Arc};
 
 use dacapo_core::{Event, EventType, Key, ServiceName, personal::Rule};
-use dacapo_properties::{Operation, Property, Scenario, ServiceSpec, scenario::Draw};
+use dacapo_properties::{
+    Operation, Property, Scenario, ServiceSpec,
+    scenario::{Draw, DrawnWorkload},
+};
 use dacapo_service::{Instance, InstanceConfig, Machine, Method, Service};
 use serde_json::Value;
 
@@ -42,24 +45,30 @@ impl Scenario for Bank {
         vec![spec(accounts::Accounts, 3), spec(users::Users, 2), spec(transactions::Transactions, 2)]
     }
 
-    fn workload(&self, draw: &mut dyn Draw, customers: u32, operations: usize, duration_us: u64) -> Vec<Operation> {
-        workload::draw(draw, customers, operations, duration_us)
+    fn workload(
+        &self,
+        draw: &mut dyn Draw,
+        customers: u32,
+        operations: usize,
+        duration_us: u64,
+    ) -> Result<DrawnWorkload, String> {
+        Ok(workload::draw(draw, customers, operations, duration_us).into())
     }
 
     /// Reads every user's accounts, every account's balance and every transaction's status once, in the order in which
     /// the plan first names them. The reads are shared out among the plan's customers.
-    fn inspections(&self, operations: &[Operation], first_id: u64) -> Vec<Operation> {
+    fn inspections(&self, operations: &[Operation], first_id: u64) -> Result<Vec<Operation>, String> {
         let customers = operations.iter().map(|operation| operation.customer + 1).max().unwrap_or(1);
         let mut seen = BTreeSet::new();
         let named = operations.iter().filter_map(read_target).filter(|subject| seen.insert(subject.clone()));
-        (first_id..)
+        Ok((first_id..)
             .zip(named)
             .map(|(id, (service, path))| Operation {
                 id,
                 customer: (id % u64::from(customers)) as u32,
                 ..Operation::get(service, format!("{path}{INSPECTION}"))
             })
-            .collect()
+            .collect())
     }
 
     /// Every type that a service only folds may be skipped. Only the accounts service decides on events, and only on some.
@@ -140,7 +149,7 @@ mod tests {
     fn every_operation_and_inspection_finds_its_route() {
         let plan = Bank.workload(&mut Counter::new(3), 4, 120, 10_000_000);
         let specs = Bank.services();
-        let inspections = Bank.inspections(&plan, 1_000);
+        let inspections = Bank.inspections(&plan, 1_000).unwrap();
         for operation in plan.iter().chain(&inspections) {
             let spec = specs.iter().find(|spec| spec.name == operation.service).expect("the service is the bank's");
             assert!(routed(spec, operation), "{} {:?} {}", spec.name, operation.method, operation.path);
@@ -150,7 +159,7 @@ mod tests {
     #[test]
     fn inspections_look_at_everything_once() {
         let plan = Bank.workload(&mut Counter::new(5), 4, 120, 10_000_000);
-        let inspections = Bank.inspections(&plan, 1_000);
+        let inspections = Bank.inspections(&plan, 1_000).unwrap();
         let paths: BTreeSet<_> = inspections.iter().map(|operation| &operation.path).collect();
         assert_eq!(paths.len(), inspections.len(), "each once");
         assert!(inspections.iter().zip(1_000..).all(|(operation, id)| operation.id == id && operation.customer < 4));

@@ -2,11 +2,7 @@
 
 use std::sync::Arc;
 
-use dacapo_core::{
-    Event, InstanceName, Key, ServiceName,
-    call::{CallRequest, Served},
-    store::Commit,
-};
+use dacapo_core::{Event, InstanceName, Key, ServiceName, call::CallRequest, store::Commit};
 use dacapo_service::{
     HandlerFault, Instance, InstanceConfig, Machine, Service, invariants::Declarations, outside::MockResponse,
 };
@@ -54,9 +50,6 @@ impl ServiceSpec {
 }
 
 /// The mock of an external service in one run.
-pub type StandIn = Box<dyn FnMut(&CallRequest) -> Served + Send>;
-
-/// A [`StandIn`] whose responses have headers.
 #[doc(hidden)]
 pub type Mock = Box<dyn FnMut(&CallRequest) -> MockResponse + Send>;
 
@@ -116,48 +109,22 @@ pub trait Scenario: Send + Sync {
         Vec::new()
     }
     /// The mock of an external service, in its state at the beginning of a run.
-    fn stand_in(&self, outside: &ServiceName) -> Option<StandIn> {
-        let _ = outside;
+    #[doc(hidden)]
+    fn mock(&self, _outside: &ServiceName) -> Option<Mock> {
         None
     }
-    /// The [stand-in](Self::stand_in) of an outside, with the headers of its responses.
-    #[doc(hidden)]
-    fn mock(&self, outside: &ServiceName) -> Option<Mock> {
-        let mut stand_in = self.stand_in(outside)?;
-        Some(Box::new(move |request| stand_in(request).into()))
-    }
-    /// Draws what customers do: about `operations` of them over `duration_us`, by `customers` customers.
-    fn workload(&self, draw: &mut dyn Draw, customers: u32, operations: usize, duration_us: u64) -> Vec<Operation>;
+    /// Draws what customers do: about `operations` of them over `duration_us`, by `customers` customers. An error is a
+    /// mistake in a script.
+    fn workload(
+        &self,
+        draw: &mut dyn Draw,
+        customers: u32,
+        operations: usize,
+        duration_us: u64,
+    ) -> Result<DrawnWorkload, String>;
     /// The requests that are sent at the end, when all faults are over and all work is done, so that properties can compare
     /// read models with the log. Their ids begin at `first_id`.
-    fn inspections(&self, operations: &[Operation], first_id: u64) -> Vec<Operation>;
-    /// [`workload`](Self::workload), with an error where that would panic because of a mistake in a script.
-    #[doc(hidden)]
-    fn try_workload(
-        &self,
-        draw: &mut dyn Draw,
-        customers: u32,
-        operations: usize,
-        duration_us: u64,
-    ) -> Result<Vec<Operation>, String> {
-        Ok(self.workload(draw, customers, operations, duration_us))
-    }
-    /// Draws a workload, and says which action each operation was drawn from.
-    #[doc(hidden)]
-    fn try_workload_by_action(
-        &self,
-        draw: &mut dyn Draw,
-        customers: u32,
-        operations: usize,
-        duration_us: u64,
-    ) -> Result<DrawnWorkload, String> {
-        self.try_workload(draw, customers, operations, duration_us).map(DrawnWorkload::from)
-    }
-    /// [`inspections`](Self::inspections), with an error where that would panic because of a mistake in a script.
-    #[doc(hidden)]
-    fn try_inspections(&self, operations: &[Operation], first_id: u64) -> Result<Vec<Operation>, String> {
-        Ok(self.inspections(operations, first_id))
-    }
+    fn inspections(&self, operations: &[Operation], first_id: u64) -> Result<Vec<Operation>, String>;
     /// The types that an administrator may skip: the service's handler does nothing with them, so the service keeps its
     /// promises without having handled them.
     fn may_be_skipped(&self) -> Vec<(ServiceName, dacapo_core::EventType)> {
@@ -238,4 +205,14 @@ pub trait Scenario: Send + Sync {
     }
     /// The scenario's own properties, besides those of the bus.
     fn properties(&self) -> Vec<Box<dyn Property>>;
+}
+
+/// Implements these methods of [`Scenario`] by calling them on the field `scenario`.
+#[macro_export]
+macro_rules! unchanged {
+    ($($method:ident($($argument:ident: $type:ty),*) -> $result:ty;)*) => {$(
+        fn $method(&self, $($argument: $type),*) -> $result {
+            self.scenario.$method($($argument),*)
+        }
+    )*};
 }

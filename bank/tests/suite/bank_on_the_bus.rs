@@ -386,7 +386,7 @@ fn routed(machine: &dyn Machine, operation: &Operation, at_least: Option<Positio
 fn run(seed: u64) -> (World, Vec<Operation>) {
     let scenario = bank();
     let (duration, bound) = (Duration::from_secs(4).as_micros() as u64, Duration::from_secs(6).as_micros() as u64);
-    let plan = scenario.workload(&mut Chance { seed, drawn: 0 }, 6, 200, duration);
+    let plan = scenario.workload(&mut Chance { seed, drawn: 0 }, 6, 200, duration).expect("is drawn").operations;
     let mut world = World::new(seed);
     for operation in &plan {
         // Everything is asked at its time, so that what depends on something comes late enough.
@@ -395,7 +395,7 @@ fn run(seed: u64) -> (World, Vec<Operation>) {
     world.run_until(duration + bound);
     world.record(What::Healed { bound_us: bound });
     world.inspecting = true;
-    let inspections = scenario.inspections(&plan, 10_000);
+    let inspections = scenario.inspections(&plan, 10_000).expect("are drawn");
     for operation in &inspections {
         world.at(world.now, Happening::Ask(operation.clone()));
     }

@@ -7,10 +7,10 @@
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
-use dacapo_harness::campaign::workers::Message;
 use clap::{Args, ValueEnum as _, builder::PossibleValue};
 use dacapo_backends::clock::SystemClock;
 use dacapo_core::planted::{BUILT_IN, Bug};
+use dacapo_harness::campaign::workers::Message;
 use dacapo_harness::{
     campaign::result::{SeedFailure, SeedResult},
     report::Telling,
@@ -25,7 +25,7 @@ use crate::{
     interrupt::Interrupt,
     provenance::Provenance,
     seed::Seed,
-    sim_command::{CampaignConfig, worker, arguments::Jobs, demand_planted_bugs, planted_bug, quote},
+    sim_command::{CampaignConfig, arguments::Jobs, demand_planted_bugs, planted_bug, quote, worker},
     stopwatch::Stopwatch,
     subject::Subject,
     terminal::{Terminal, count, strong},

@@ -2,8 +2,8 @@
 
 use std::{collections::BTreeSet, path::PathBuf};
 
-use dacapo_harness::{Family, Outcome, Plan, PlanError, Profile, RunOptions, Runner, finding::Place};
 use dacapo_harness::campaign::{extent::Extent, goal::Goal, tally::Tally};
+use dacapo_harness::{Family, Outcome, Plan, PlanError, Profile, RunOptions, Runner, finding::Place};
 use dacapo_properties::Scenario;
 
 use crate::exit::Usage;

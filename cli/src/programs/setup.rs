@@ -16,7 +16,7 @@ use dacapo_core::ServiceName;
 use dacapo_harness::{Family, Plan, Profile, RunOptions, Runner, finding::Place, recorder::Keep};
 use dacapo_programs::{
     ALL_TRIAL_PROPERTIES, BUILT_IN_PROPERTIES, Checker, Compose, ComposeError, Program, ProgramRunner, ProgramScenario,
-    Test, TrialRuns, Warning, lua::LuaScenario, try_executable,
+    Test, TrialRuns, Warning, lua::AliasedWorkload, try_executable,
 };
 pub(crate) use dacapo_programs::{Attended, CARRIED_IMAGES, Suite, bound_entries, can_meet, container_tool};
 use dacapo_properties::Scenario;
@@ -266,7 +266,7 @@ fn build_setup(named: &Programs) -> anyhow::Result<Setup> {
     named.cache.programs.get_or_init(|| programs.clone());
     let load_lua = |file: &Path| -> anyhow::Result<Box<dyn Scenario>> {
         let workload = Script::read(file).map_err(|error| Usage::error(error.to_string()))?;
-        Ok(Box::new(LuaScenario::of(name, &programs, &workload).map_err(|error| Usage::error(error.to_string()))?))
+        Ok(Box::new(AliasedWorkload::of(name, &programs, &workload).map_err(|error| Usage::error(error.to_string()))?))
     };
     let has_bank_customers = arguments.with_bus.as_ref().is_some_and(|scenario| !scenario.is_empty());
     let has_workload = has_test || workload.is_some() || has_bank_customers;

@@ -5,7 +5,10 @@ use std::time::Duration;
 use dacapo_core::planted::{BUILT_IN, Bug};
 use dacapo_harness::{
     Runner, Tester,
-    campaign::{examination::Examination, goal::Goal, workers::Message, mix::Mix, pulse::Pulse, result::SeedResult, seed::SeedRunner},
+    campaign::{
+        examination::Examination, goal::Goal, mix::Mix, pulse::Pulse, result::SeedResult, seed::SeedRunner,
+        workers::Message,
+    },
     cluster,
     report::Telling,
     simulation::Acceptance,
@@ -87,7 +90,8 @@ impl CampaignConfig {
     /// What its campaign is meant to test.
     pub(crate) fn goal(&self) -> anyhow::Result<Goal> {
         let (profile, named_kinds) = (profile::parse(&self.profile)?, profile::named_kinds(&self.profile));
-        let mut goal = Goal::of(&*self.subject.scenario()?, &profile, named_kinds, self.mix(), &|it| self.engines.of(it));
+        let mut goal =
+            Goal::of(&*self.subject.scenario()?, &profile, named_kinds, self.mix(), &|it| self.engines.of(it));
         (goal.marks, goal.is_strict) = (self.expected_marks()?, self.is_strict);
         Ok(goal)
     }

@@ -10,11 +10,11 @@ use dacapo_harness::{
         end::CampaignEnd,
         extent::Extent,
         goal::Goal,
-        workers::{Message, Pool},
         result::{SeedFailure, SeedResult},
         schedule::{Schedule, Workers},
         tally::Tally,
         verdict::Verdict,
+        workers::{Message, Pool},
     },
     marks::{Mark, one_in},
     partition::{Partition, share::Share},
@@ -32,10 +32,10 @@ use super::{
     arguments::SimArguments,
     conclusion::{Outputs, report},
     earlier::{self, Earlier},
-    list_some, partition, worker,
+    list_some, partition,
     report_files::StartInfo,
     review::Review,
-    route_memory, stories, trials,
+    route_memory, stories, trials, worker,
 };
 use crate::{
     exit::Exit,
@@ -301,8 +301,7 @@ fn run_campaign(
     let ended = schedule.run(&mut processes, &mut tally)?;
     let tally = processes.sorted_tally().unwrap_or(tally);
     processes.finish(ended, &tally);
-    let finished =
-        FinishedCampaign { config: &config, suite, tally, ended, earlier, share, goal, beginning, watch };
+    let finished = FinishedCampaign { config: &config, suite, tally, ended, earlier, share, goal, beginning, watch };
     conclude(terminal, arguments, finished, &mut saver, Outputs { directory: beginning.directory.as_deref(), junit })
 }
 

@@ -154,7 +154,8 @@ pub(crate) fn run(terminal: &Terminal, arguments: &ReplayArguments) -> anyhow::R
     report_second_run(terminal, arguments, &ran);
     let ended = if ran_partly { CampaignEnd::StepReached } else { CampaignEnd::SeedsDone };
     // `other_run` says how this run differs from the saved one, if it does.
-    let mut other_run = if attended.was_entered() { None } else { saved_run.and_then(|saved| saved.compare(&ran.result)) };
+    let mut other_run =
+        if attended.was_entered() { None } else { saved_run.and_then(|saved| saved.compare(&ran.result)) };
     if let Some(other_run) = &other_run {
         terminal.object("other_run", other_run);
     }

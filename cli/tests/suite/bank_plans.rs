@@ -8,7 +8,10 @@
 use std::{fs, sync::Arc};
 
 use dacapo_core::trace::{Record, What};
-use dacapo_properties::{Operation, Promise, Property, Scenario, ServiceSpec, Verdict, scenario::Draw};
+use dacapo_properties::{
+    Operation, Promise, Property, Scenario, ServiceSpec, Verdict,
+    scenario::{Draw, DrawnWorkload},
+};
 use dacapo_sim::{Plan, Profile, RunOptions, run};
 use proptest::{
     prelude::*,
@@ -98,10 +101,16 @@ impl Scenario for Cashless {
     fn services(&self) -> Vec<ServiceSpec> {
         dacapo_bank::bank().services()
     }
-    fn workload(&self, draw: &mut dyn Draw, customers: u32, operations: usize, duration_us: u64) -> Vec<Operation> {
+    fn workload(
+        &self,
+        draw: &mut dyn Draw,
+        customers: u32,
+        operations: usize,
+        duration_us: u64,
+    ) -> Result<DrawnWorkload, String> {
         dacapo_bank::bank().workload(draw, customers, operations, duration_us)
     }
-    fn inspections(&self, operations: &[Operation], first_id: u64) -> Vec<Operation> {
+    fn inspections(&self, operations: &[Operation], first_id: u64) -> Result<Vec<Operation>, String> {
         dacapo_bank::bank().inspections(operations, first_id)
     }
     fn properties(&self) -> Vec<Box<dyn Property>> {

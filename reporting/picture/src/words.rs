@@ -79,7 +79,6 @@ pub fn says_more(sentence: &str, property: &str) -> bool {
     !sentence.contains(&format!("invariant {property}")) && !sentence.starts_with(&format!("{property} holds"))
 }
 
-
 /// Joins the first few items with commas, and says how many more there are.
 pub fn list_some(items: impl ExactSizeIterator<Item = String>) -> String {
     const SHOWN_MAX: usize = 8;

@@ -8,6 +8,9 @@ pub mod detailed;
 pub mod end;
 #[doc(hidden)]
 pub mod examination;
+pub mod extent;
+pub mod goal;
+mod missed_faults;
 #[doc(hidden)]
 pub mod mix;
 #[doc(hidden)]
@@ -20,13 +23,10 @@ pub mod schedule;
 pub mod seed;
 #[doc(hidden)]
 pub mod tally;
-pub mod extent;
-pub mod goal;
-mod missed_faults;
 mod timing;
-pub mod workers;
 #[doc(hidden)]
 pub mod verdict;
+pub mod workers;
 
 pub use crate::{
     judging::{policy, properties},

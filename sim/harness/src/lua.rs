@@ -4,6 +4,7 @@ mod actions;
 mod end_inputs;
 mod invariant;
 mod mocks;
+mod scenario;
 
 use std::collections::BTreeSet;
 
@@ -12,11 +13,7 @@ use dacapo_properties::Operation;
 use dacapo_service::lua::Asked;
 use serde_json::{Value, json};
 
-#[doc(hidden)]
-pub use self::actions::draw;
-#[doc(hidden)]
-pub use self::invariant::Invariant;
-pub use crate::intern;
+pub use self::scenario::WorkloadScenario;
 use crate::{
     actions::final_reads,
     plan::requests::INSPECTIONS_FROM,
@@ -127,12 +124,6 @@ fn sendable(operations: &[Operation]) -> BTreeSet<u64> {
             return ids;
         }
     }
-}
-
-/// The error message for a workload's function that fails only for some seeds.
-#[doc(hidden)]
-pub fn fails(function: &str, why: &str) -> String {
-    format!("the function of {function} fails for this seed: {why}; correct the workload")
 }
 
 /// Parses a body as JSON, or returns it as a string if it is not JSON.

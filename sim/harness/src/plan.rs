@@ -435,8 +435,7 @@ impl Plan {
         let mut stream = Stream::new(seed, "workload");
         // Operations begin in the first three quarters of the run.
         let begun_within_us = profile.duration_us / 4 * 3;
-        let drawn =
-            scenario.try_workload_by_action(&mut stream, profile.customers, profile.operations, begun_within_us)?;
+        let drawn = scenario.workload(&mut stream, profile.customers, profile.operations, begun_within_us)?;
         let plan = Self {
             version: VERSION,
             seed,

@@ -104,25 +104,7 @@ impl Scenario for ProgramScenario {
         program::names_where(&self.programs, |it| it.is_spared)
     }
 
-    fn workload(&self, draw: &mut dyn Draw, customers: u32, operations: usize, duration_us: u64) -> Vec<Operation> {
-        self.list_from_workload(|it| it.workload(draw, customers, operations, duration_us))
-    }
-
-    fn inspections(&self, operations: &[Operation], seed: u64) -> Vec<Operation> {
-        self.list_from_workload(|it| it.inspections(operations, seed))
-    }
-
-    fn try_workload(
-        &self,
-        draw: &mut dyn Draw,
-        customers: u32,
-        operations: usize,
-        duration_us: u64,
-    ) -> Result<Vec<Operation>, String> {
-        self.workload.as_ref().map_or(Ok(Vec::new()), |it| it.try_workload(draw, customers, operations, duration_us))
-    }
-
-    fn try_workload_by_action(
+    fn workload(
         &self,
         draw: &mut dyn Draw,
         customers: u32,
@@ -130,11 +112,11 @@ impl Scenario for ProgramScenario {
         duration_us: u64,
     ) -> Result<DrawnWorkload, String> {
         let Some(workload) = &self.workload else { return Ok(DrawnWorkload::default()) };
-        workload.try_workload_by_action(draw, customers, operations, duration_us)
+        workload.workload(draw, customers, operations, duration_us)
     }
 
-    fn try_inspections(&self, operations: &[Operation], first_id: u64) -> Result<Vec<Operation>, String> {
-        self.workload.as_ref().map_or(Ok(Vec::new()), |it| it.try_inspections(operations, first_id))
+    fn inspections(&self, operations: &[Operation], first_id: u64) -> Result<Vec<Operation>, String> {
+        self.workload.as_ref().map_or(Ok(Vec::new()), |it| it.inspections(operations, first_id))
     }
 
     fn declarations(&self) -> Declarations {

@@ -7,6 +7,7 @@ use std::{path::PathBuf, sync::Arc, time::Duration};
 
 use dacapo_core::ServiceName;
 use dacapo_harness::{
+    actions::Actions,
     Plan, Profile,
     campaign::{extent::Extent, mix::Mix},
     fault::Family,
@@ -131,27 +132,7 @@ impl Simulation {
         self
     }
 
-    /// The name in the files of saved plans. A plan runs only in a simulation of the same name.
-    pub fn named(mut self, name: &'static str) -> Self {
-        self.definition.name = name;
-        self
-    }
-
-    /// The requests of customers, generated before the run; [`Shape`] has helpers. The closure must get its random
-    /// numbers from `draw`. Operations without an id are numbered from 1 in their order.
-    pub fn workload(
-        mut self,
-        workload: impl Fn(&mut dyn Draw, Shape) -> Vec<Operation> + Send + Sync + 'static,
-    ) -> Self {
-        self.definition.set_workload(Arc::new(workload));
-        self
-    }
-
-    /// A workload that is drawn from a list of [actions](crate::actions), in the place of [`workload`](Self::workload).
-    pub fn actions(mut self, actions: crate::actions::Actions) -> Self {
-        self.definition.set_actions(actions);
-        self
-    }
+    dacapo_harness::simulation_methods!();
 
     /// Uses a passing test instead of a workload and clients: `"pytest e2e"`, or a [`Test`]. It needs no property, since each
     /// race and each crash of its requests must end as some baseline does. Seeds are the numbers of these trials, the likeliest
@@ -176,56 +157,6 @@ impl Simulation {
         A: Future<Output = Result<(u16, String), AnyError>> + 'static,
     {
         self.client = Some(entry::of_client(client));
-        self
-    }
-
-    /// Requests that are sent when the faults are over and everything is done. Properties see the answers, with
-    /// `at_the_end` set. The closure gets the operations of the plan; a request that comes
-    /// [`after`](Operation::after) one of them can use its answer.
-    pub fn inspect(mut self, inspect: impl Fn(&[Operation]) -> Vec<Operation> + Send + Sync + 'static) -> Self {
-        self.definition.inspections = Some(Arc::new(inspect));
-        self
-    }
-
-    /// A property that must hold at every step: a [`promise`](crate::promise), or a function that creates a
-    /// [`Property`].
-    pub fn always(mut self, promise: impl Into<Always>) -> Self {
-        self.definition.demands.always(promise);
-        self
-    }
-
-    /// A [workflow or invariant](dacapo_service::invariants), or several. A run goes on after one is violated. It needs a bus.
-    pub fn declare(mut self, declared: impl Into<Declarations>) -> Self {
-        self.definition.demands.declarations = self.definition.demands.declarations.and(declared);
-        self
-    }
-
-    /// A property that must hold at the end: a [`promise`](crate::promise), or a [`Checker`](crate::Checker).
-    pub fn eventually(mut self, promise: impl Into<Eventually>) -> Self {
-        self.definition.demands.eventually(promise);
-        self
-    }
-
-    /// A situation that must happen with at least one seed; otherwise the check is inconclusive, and fails.
-    pub fn sometimes(mut self, situation: Sometimes) -> Self {
-        self.definition.demands.sometimes(situation);
-        self
-    }
-
-    /// Accepts a finding, so that it fails no check. Seeds that it cuts short are counted separately, and not as passed.
-    ///
-    /// # Panics
-    /// If it has no reason, no word of a message, or an unknown kind of fault.
-    #[track_caller]
-    pub fn accept(mut self, finding: Acceptance) -> Self {
-        self.definition.demands.accept(finding);
-        self
-    }
-
-    /// Makes a check inconclusive where it would pass with a warning: no two requests ever overlapped, a program was
-    /// not ready in time or used a folder that nobody had made, or two runs of a seed differed in their system calls alone.
-    pub fn strict(mut self) -> Self {
-        self.definition.demands.is_strict = true;
         self
     }
 
@@ -283,18 +214,6 @@ impl Simulation {
         self
     }
 
-    /// Faults at times that the test chooses, besides those that are drawn: `at(…).crash("shop-0")`.
-    pub fn planned(mut self, faults: impl IntoIterator<Item = Planned>) -> Self {
-        self.definition.planned.extend(faults);
-        self
-    }
-
-    /// The number of customers; the default is 4.
-    pub fn customers(mut self, customers: u32) -> Self {
-        self.definition.profile.customers = customers;
-        self
-    }
-
     /// The approximate number of operations in a run; the default is 40. [Clients](Program::client) share them out.
     pub fn operations(mut self, operations: usize) -> Self {
         self.definition.set_operations(operations);
@@ -318,47 +237,7 @@ impl Simulation {
         self
     }
 
-    /// How long to shrink a failing plan, by the system's clock; the default grows with the time of a run. Zero turns
-    /// shrinking off.
-    pub fn shrink_within(mut self, budget: Duration) -> Self {
-        self.definition.shrink_within = budget;
-        self
-    }
-
-    /// Runs every seed twice and compares the traces and the system calls. The default is to do this with the first seed
-    /// only.
-    pub fn twice(mut self) -> Self {
-        self.definition.twice = true;
-        self
-    }
-
-    /// Runs the plans in this directory (`*.json`) first: saved plans of fixed bugs. A relative path starts at the
-    /// package's directory.
-    pub fn regressions(mut self, folder: impl Into<PathBuf>) -> Self {
-        self.definition.regressions = Some(folder.into());
-        self
-    }
-
-    /// The directory in which the plans of failures are saved; the default is `dacapo` in cargo's target directory.
-    pub fn save_plans_in(mut self, folder: impl Into<PathBuf>) -> Self {
-        self.definition.plans = Some(folder.into());
-        self
-    }
-
-    /// Runs the simulation. Where programs cannot be simulated, it says so and passes.
-    ///
-    /// # Panics
-    /// If a property is violated, a situation never happened, or the simulation is incomplete. The message is a report
-    /// for people.
-    #[track_caller]
-    pub fn check(&self, which: Which) -> Checked {
-        match self.try_check(which) {
-            Ok(checked) => checked,
-            Err(error) => panic!("\n{error}\n"),
-        }
-    }
-
-    /// Like [`check`](Self::check), but returns the error.
+    /// Like [`check`](Self::check), but returns the error. Where programs cannot be simulated, both say so and pass.
     ///
     /// # Panics
     /// If the process of the simulation cannot be started.
@@ -456,11 +335,7 @@ impl Scenario for HarnessAdapter {
         program::has_bus(&self.0.programs)
     }
 
-    fn workload(&self, draw: &mut dyn Draw, customers: u32, operations: usize, duration_us: u64) -> Vec<Operation> {
-        self.0.definition.draw(draw, customers, operations, duration_us)
-    }
-
-    fn try_workload_by_action(
+    fn workload(
         &self,
         draw: &mut dyn Draw,
         customers: u32,
@@ -470,8 +345,8 @@ impl Scenario for HarnessAdapter {
         Ok(self.0.definition.draw_by_action(draw, customers, operations, duration_us))
     }
 
-    fn inspections(&self, operations: &[Operation], _: u64) -> Vec<Operation> {
-        self.0.definition.inspect(operations)
+    fn inspections(&self, operations: &[Operation], _: u64) -> Result<Vec<Operation>, String> {
+        Ok(self.0.definition.inspect(operations))
     }
 
     fn clients(&self) -> Vec<ServiceName> {

@@ -11,17 +11,13 @@ use std::{
     fs, io,
     path::{Path, PathBuf},
     sync::Arc,
-    time::Duration,
 };
 
 use dacapo_core::{Event, Key, ServiceName};
-use dacapo_harness::{
-    lua::{self, Invariant, fails, intern},
-    simulation::{Shape, planned},
-};
+use dacapo_harness::lua::WorkloadScenario;
 use dacapo_properties::{
     Operation, Property, Scenario, ServiceSpec, handlers,
-    scenario::{Draw, DrawnWorkload, Mock, StandIn},
+    scenario::{Draw, DrawnWorkload, Mock},
 };
 use dacapo_service::{
     InstanceConfig, Machine, Service as _,
@@ -81,11 +77,9 @@ pub enum LuaScenarioError {
 /// The scripts of services, and the workload that customers send to them.
 #[derive(Debug, Clone)]
 pub struct LuaScenario {
-    name: &'static str,
     scripts: Vec<(Script, ScriptInfo)>,
     calls: Vec<(ServiceName, ServiceName)>,
-    workload: LuaWorkload,
-    invariants: Vec<Invariant>,
+    scenario: WorkloadScenario,
     /// The previous releases of services, for rolling updates.
     former: BTreeMap<ServiceName, Script>,
     /// Whether scripts behave as on the old platform, if a comment `-- dacapo: …` in the workload says so.
@@ -189,10 +183,10 @@ impl LuaScenario {
             Box::new(LuaMachine::new(service, config))
         };
         let spec = ServiceSpec { name: name.clone(), instances: INSTANCES, make: Arc::new(make) };
-        if !self.workload.has_failing() {
+        if !self.scenario.script().has_failing() {
             return spec;
         }
-        let workload = self.workload.clone();
+        let workload = self.scenario.script().clone();
         spec.failing(move |event, attempt| workload.fails(event, attempt))
     }
 
@@ -223,39 +217,18 @@ impl LuaScenario {
             let watch = LuaWatch::load(&script, &settings)?;
             loaded.push((script, ScriptInfo { name, watch }));
         }
+        let targets = loaded.iter().map(|(_, info)| &info.name).chain(&programs).cloned().collect();
         let mut scenario = Self {
-            name: intern(name),
             scripts: loaded,
             calls: Vec::new(),
-            invariants: Invariant::all(&workload, true),
-            workload,
+            scenario: WorkloadScenario::new(name, workload, targets, true).map_err(LuaScenarioError::Workload)?,
             former: BTreeMap::new(),
             meaning,
             settings,
             programs,
         };
         scenario.calls = outside::calls(&scenario.services());
-        // Mistakes in the workload are reported here, before a campaign begins.
-        planned::check(&scenario.planned()).map_err(LuaScenarioError::Workload)?;
-        let (seed, customers, operations, lasting) = (1, 2, 20, Duration::from_secs(10));
-        let drawn = scenario.operations(seed, customers, operations, lasting).map_err(LuaScenarioError::Workload)?;
-        lua::inspections(&scenario.workload, &drawn.operations, &scenario.names())
-            .map_err(LuaScenarioError::Workload)?;
         Ok(scenario)
-    }
-
-    fn operations(
-        &self,
-        seed: u64,
-        customers: u32,
-        operations: usize,
-        lasting: Duration,
-    ) -> Result<DrawnWorkload, String> {
-        lua::draw(&self.workload, seed, Shape { customers, operations, lasting }, &self.names())
-    }
-
-    fn names(&self) -> Vec<&ServiceName> {
-        self.scripts.iter().map(|(_, spec)| &spec.name).chain(&self.programs).collect()
     }
 }
 
@@ -291,10 +264,6 @@ fn is_same_file(one: &Path, other: &Path) -> bool {
 }
 
 impl Scenario for LuaScenario {
-    fn name(&self) -> &'static str {
-        self.name
-    }
-
     fn describe(&self) -> &'static str {
         "services in Lua"
     }
@@ -308,66 +277,13 @@ impl Scenario for LuaScenario {
         self.calls.clone()
     }
 
-    fn stand_in(&self, outside: &ServiceName) -> Option<StandIn> {
-        let mut mock = self.mock(outside)?;
-        Some(Box::new(move |request| mock(request).served))
-    }
-
-    fn mock(&self, outside: &ServiceName) -> Option<Mock> {
-        let outside = self.workload.outsides().into_iter().find(|name| name == outside)?;
-        let workload = self.workload.for_one_run();
-        Some(Box::new(move |request| workload.respond(&outside, request)))
-    }
-
-    fn workload(&self, draw: &mut dyn Draw, customers: u32, operations: usize, duration_us: u64) -> Vec<Operation> {
-        self.try_workload(draw, customers, operations, duration_us).unwrap_or_else(|mistake| panic!("{mistake}"))
-    }
-
-    fn try_workload(
-        &self,
-        draw: &mut dyn Draw,
-        customers: u32,
-        operations: usize,
-        duration_us: u64,
-    ) -> Result<Vec<Operation>, String> {
-        Ok(self.try_workload_by_action(draw, customers, operations, duration_us)?.operations)
-    }
-
-    fn try_workload_by_action(
-        &self,
-        draw: &mut dyn Draw,
-        customers: u32,
-        operations: usize,
-        duration_us: u64,
-    ) -> Result<DrawnWorkload, String> {
-        let drawn = self.operations(draw.below(1 << 53), customers, operations, Duration::from_micros(duration_us));
-        drawn.map_err(|why| fails(self.workload.source_of_requests(), &why))
-    }
-
-    fn inspections(&self, operations: &[Operation], first_id: u64) -> Vec<Operation> {
-        self.try_inspections(operations, first_id).unwrap_or_else(|mistake| panic!("{mistake}"))
-    }
-
-    fn try_inspections(&self, operations: &[Operation], _: u64) -> Result<Vec<Operation>, String> {
-        lua::inspections(&self.workload, operations, &self.names()).map_err(|why| fails("bus:inspect", &why))
-    }
-
-    fn declarations(&self) -> Declarations {
-        self.workload.declarations()
-    }
-
-    fn judges_of_responses(&self) -> Vec<Box<dyn Fn() -> Box<dyn Property> + '_>> {
-        let judges = self.invariants.iter().filter(|invariant| invariant.sees_responses(&self.workload));
-        judges.map(|it| Box::new(|| it.property(&self.workload)) as Box<dyn Fn() -> _>).collect()
-    }
-
     fn properties(&self) -> Vec<Box<dyn Property>> {
         let watches = self.scripts.iter().map(|(script, spec)| (script, &spec.watch));
         // Forgets what earlier runs have sent.
         self.settings.sent_from.clear();
         // The calls of handlers are not recorded where services run as programs.
         let of_handlers = if self.programs.is_empty() { handlers::properties() } else { Vec::new() };
-        let of_workload = Invariant::properties(&self.invariants, &self.workload);
+        let of_workload = self.scenario.properties();
         let of_scripts =
             of_handlers.into_iter().chain(of_workload).chain(properties::collect(&self.settings.sent_from, watches));
         // The scenario of programs judges their calls together with those of scripts.
@@ -375,31 +291,22 @@ impl Scenario for LuaScenario {
         of_scripts.chain(of_calls).collect()
     }
 
-    fn planned(&self) -> Vec<Value> {
-        self.workload.faults()
-    }
-
-    fn situations(&self) -> Vec<&'static str> {
-        self.workload.situations().iter().map(|name| intern(name)).collect()
-    }
-
     fn former_releases(&self) -> Vec<ServiceSpec> {
         self.former.iter().map(|(name, script)| self.spec(script, name)).collect()
     }
 
-    fn action_paths(&self) -> Vec<String> {
-        self.workload.action_paths()
-    }
-
-    fn untested(&self) -> Vec<String> {
-        self.workload.untested()
-    }
-
-    fn tell(&self, event: &Event, _: &[&Event]) -> Option<String> {
-        self.workload.tell(event)
-    }
-
-    fn tell_state(&self, key: &Key, events: &[&Event]) -> Option<String> {
-        self.workload.tell_state(key, events)
+    dacapo_properties::unchanged! {
+        name() -> &'static str;
+        mock(outside: &ServiceName) -> Option<Mock>;
+        workload(draw: &mut dyn Draw, customers: u32, count: usize, lasting_us: u64) -> Result<DrawnWorkload, String>;
+        inspections(operations: &[Operation], first_id: u64) -> Result<Vec<Operation>, String>;
+        declarations() -> Declarations;
+        judges_of_responses() -> Vec<Box<dyn Fn() -> Box<dyn Property> + '_>>;
+        planned() -> Vec<Value>;
+        situations() -> Vec<&'static str>;
+        action_paths() -> Vec<String>;
+        untested() -> Vec<String>;
+        tell(event: &Event, together: &[&Event]) -> Option<String>;
+        tell_state(key: &Key, events: &[&Event]) -> Option<String>;
     }
 }

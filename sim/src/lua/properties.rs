@@ -1,6 +1,6 @@
 //! Turns the invariants that scripts declare on their own states into properties.
 
-use dacapo_harness::lua::intern;
+use dacapo_harness::intern;
 use dacapo_properties::Property;
 use dacapo_service::lua::{LuaWatch, Script, SentFrom};
 

@@ -10,7 +10,7 @@ use std::{collections::BTreeSet, sync::Arc};
 use dacapo_core::{Event, EventType, Key, ServiceName, call, trace::Record};
 use dacapo_properties::{
     Operation, Property, Scenario, ServiceSpec,
-    scenario::{Draw, DrawnWorkload, Mock, StandIn},
+    scenario::{Draw, DrawnWorkload, Mock},
 };
 use dacapo_service::{
     InstanceConfig, Machine,
@@ -103,23 +103,13 @@ impl<'a> ConnectedScenario<'a> {
     }
 }
 
-/// Implements each of these methods by forwarding it to `self.scenario`.
-macro_rules! unchanged {
-    ($($method:ident($($argument:ident: $kind:ty),*) -> $result:ty;)*) => {$(
-        fn $method(&self, $($argument: $kind),*) -> $result {
-            self.scenario.$method($($argument),*)
-        }
-    )*};
-}
-pub(crate) use unchanged;
-
 #[warn(clippy::missing_trait_methods, reason = "a default would hide what the scenario says")]
 impl Scenario for ConnectedScenario<'_> {
     fn services(&self) -> Vec<ServiceSpec> {
         connect(self.scenario.services(), &self.calls(), Some(&self.outsides))
     }
 
-    unchanged! {
+    dacapo_properties::unchanged! {
         name() -> &'static str;
         describe() -> &'static str;
         cast() -> Vec<(ServiceName, usize)>;
@@ -129,13 +119,9 @@ impl Scenario for ConnectedScenario<'_> {
         declarations() -> dacapo_service::invariants::Declarations;
         has_programs_on_bus() -> bool;
         calls() -> Vec<(ServiceName, ServiceName)>;
-        stand_in(outside: &ServiceName) -> Option<StandIn>;
         mock(outside: &ServiceName) -> Option<Mock>;
-        workload(draw: &mut dyn Draw, customers: u32, operations: usize, duration_us: u64) -> Vec<Operation>;
-        inspections(operations: &[Operation], first_id: u64) -> Vec<Operation>;
-        try_workload(draw: &mut dyn Draw, customers: u32, count: usize, lasting_us: u64) -> Result<Vec<Operation>, String>;
-        try_workload_by_action(draw: &mut dyn Draw, customers: u32, count: usize, lasting_us: u64) -> Result<DrawnWorkload, String>;
-        try_inspections(operations: &[Operation], first_id: u64) -> Result<Vec<Operation>, String>;
+        workload(draw: &mut dyn Draw, customers: u32, count: usize, lasting_us: u64) -> Result<DrawnWorkload, String>;
+        inspections(operations: &[Operation], first_id: u64) -> Result<Vec<Operation>, String>;
         may_be_skipped() -> Vec<(ServiceName, EventType)>;
         leads_everywhere() -> bool;
         properties() -> Vec<Box<dyn Property>>;

@@ -15,12 +15,11 @@ use dacapo_core::{
 };
 use dacapo_properties::{
     Operation, Property, Scenario, ServiceSpec, Violation,
-    scenario::{Draw, Mock, StandIn},
+    scenario::{Draw, DrawnWorkload, Mock},
 };
 use dacapo_service::past::PastError;
 
 pub use self::excerpt::{Excerpt, Wanted};
-use crate::outside::unchanged;
 
 /// A scenario whose own workload is replaced by the log and the requests of an excerpt.
 pub struct Recorded {
@@ -78,7 +77,13 @@ impl Scenario for Recorded {
     }
 
     /// Every run sends all requests. The seed decides who sends each, how many come at once, and how late some are.
-    fn workload(&self, draw: &mut dyn Draw, customers: u32, _: usize, duration_us: u64) -> Vec<Operation> {
+    fn workload(
+        &self,
+        draw: &mut dyn Draw,
+        customers: u32,
+        _: usize,
+        duration_us: u64,
+    ) -> Result<DrawnWorkload, String> {
         let mut operations = self.excerpt.requests.clone();
         let count = operations.len() as u64;
         let at_once = *draw.pick(&[1, 8, 32]);
@@ -92,27 +97,7 @@ impl Scenario for Recorded {
             operation.customer = draw.below(customers.into()) as u32;
         }
         operations.sort_by_key(|operation| operation.at_us);
-        operations
-    }
-
-    fn try_workload(
-        &self,
-        draw: &mut dyn Draw,
-        customers: u32,
-        operations: usize,
-        duration_us: u64,
-    ) -> Result<Vec<Operation>, String> {
-        Ok(self.workload(draw, customers, operations, duration_us))
-    }
-
-    fn try_workload_by_action(
-        &self,
-        draw: &mut dyn Draw,
-        customers: u32,
-        operations: usize,
-        duration_us: u64,
-    ) -> Result<dacapo_properties::scenario::DrawnWorkload, String> {
-        Ok(self.workload(draw, customers, operations, duration_us).into())
+        Ok(operations.into())
     }
 
     fn personal_fields(&self) -> Vec<dacapo_core::personal::Rule> {
@@ -145,17 +130,15 @@ impl Scenario for Recorded {
         self.properties_after_the_past().expect("they have held of this past before")
     }
 
-    unchanged! {
+    dacapo_properties::unchanged! {
         services() -> Vec<ServiceSpec>;
         cast() -> Vec<(ServiceName, usize)>;
         clients() -> Vec<ServiceName>;
         spared() -> Vec<ServiceName>;
         declarations() -> dacapo_service::invariants::Declarations;
         calls() -> Vec<(ServiceName, ServiceName)>;
-        stand_in(outside: &ServiceName) -> Option<StandIn>;
         mock(outside: &ServiceName) -> Option<Mock>;
-        inspections(operations: &[Operation], first_id: u64) -> Vec<Operation>;
-        try_inspections(operations: &[Operation], first_id: u64) -> Result<Vec<Operation>, String>;
+        inspections(operations: &[Operation], first_id: u64) -> Result<Vec<Operation>, String>;
         may_be_skipped() -> Vec<(ServiceName, EventType)>;
         planned() -> Vec<serde_json::Value>;
         former_releases() -> Vec<ServiceSpec>;

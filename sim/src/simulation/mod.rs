@@ -28,7 +28,7 @@ use dacapo_properties::{Operation, ServiceSpec, scenario::Draw};
 use dacapo_service::{Service, invariants::Declarations};
 
 use self::scenario::{ComposedScenario, MockFactories, Words};
-use crate::{engine::Engine, plan::Plan, run::Simulator};
+use crate::{actions::Actions, engine::Engine, plan::Plan, run::Simulator};
 
 /// A service with a number of instances, for [`Simulation::of`].
 pub fn service<S: Service>(service: S, instances: usize) -> ServiceSpec {
@@ -75,65 +75,12 @@ impl Simulation {
         }
     }
 
-    /// The name in the files of saved plans. A plan runs only in a simulation of the same name.
-    pub fn named(mut self, name: &'static str) -> Self {
-        self.definition.name = name;
-        self
-    }
-
-    /// Requests at exact times or with headers; otherwise prefer [`actions`](Self::actions). [`Shape`] has helpers. The
-    /// closure must get its random numbers from `draw`. Operations without an id are numbered from 1 in their order.
-    pub fn workload(
-        mut self,
-        workload: impl Fn(&mut dyn Draw, Shape) -> Vec<Operation> + Send + Sync + 'static,
-    ) -> Self {
-        self.definition.set_workload(Arc::new(workload));
-        self
-    }
-
-    /// A workload that is drawn from a list of [actions](crate::actions), in the place of [`workload`](Self::workload).
-    pub fn actions(mut self, actions: crate::actions::Actions) -> Self {
-        self.definition.set_actions(actions);
-        self
-    }
-
-    /// Requests that are sent when the faults are over and everything is completed, to instances that have seen the
-    /// whole log. [`Promise::at_the_end`] sees the answers, with `at_the_end` set. The closure gets the operations of
-    /// the plan.
-    pub fn inspect(mut self, inspect: impl Fn(&[Operation]) -> Vec<Operation> + Send + Sync + 'static) -> Self {
-        self.definition.inspections = Some(Arc::new(inspect));
-        self
-    }
+    dacapo_harness::simulation_methods!();
 
     /// Another system that the services call, made by [`outside`]. Faults make it slow, fail, lose answers and get
     /// requests twice. [`Promise::outside`] judges its state.
     pub fn outside<S: Clone + Send + Sync + 'static>(mut self, outside: Outside<S>) -> Self {
         self.mocks.insert(outside.name().clone(), Arc::new(move || outside.mock()));
-        self
-    }
-
-    /// A property that must hold at every step: a [`promise`], or a function that creates a
-    /// [`Property`](dacapo_properties::Property), such as `NoOverdraft::default`.
-    pub fn always(mut self, promise: impl Into<Always>) -> Self {
-        self.definition.demands.always(promise);
-        self
-    }
-
-    /// A [workflow or invariant](dacapo_service::invariants), or several. A run goes on after one is violated.
-    pub fn declare(mut self, declared: impl Into<Declarations>) -> Self {
-        self.definition.demands.declarations = self.definition.demands.declarations.and(declared);
-        self
-    }
-
-    /// A property that must hold at the end.
-    pub fn eventually(mut self, promise: impl Into<Eventually>) -> Self {
-        self.definition.demands.eventually(promise);
-        self
-    }
-
-    /// A situation that must happen with at least one seed; otherwise the check is inconclusive, and fails.
-    pub fn sometimes(mut self, situation: Sometimes) -> Self {
-        self.definition.demands.sometimes(situation);
         self
     }
 
@@ -163,13 +110,6 @@ impl Simulation {
         self
     }
 
-    /// Faults at times that the test chooses, besides those that are drawn: `at(…).crash("seats-0")`. For one certain
-    /// schedule, combine them with [`Faults::calm`].
-    pub fn planned(mut self, faults: impl IntoIterator<Item = Planned>) -> Self {
-        self.definition.planned.extend(faults);
-        self
-    }
-
     /// A fault of the test's own: the handling of an event fails with this sentence, or goes on. The closure sees the
     /// event and the number of the attempt, from 1, and must depend on nothing else. An event that always fails is
     /// parked.
@@ -182,23 +122,6 @@ impl Simulation {
     /// Other paths without a route make it inconclusive; for other handlers, see [`strict`](Self::strict).
     pub fn untested(mut self, names: impl IntoIterator<Item: AsRef<str>>) -> Self {
         self.untested.extend(names.into_iter().map(|name| name.as_ref().to_owned()));
-        self
-    }
-
-    /// A finding that fails no check. Seeds that it cuts short are counted apart, and have not passed.
-    ///
-    /// # Panics
-    /// If it has no reason, no word of a message, or an unknown kind of fault.
-    #[track_caller]
-    pub fn accept(mut self, finding: Acceptance) -> Self {
-        self.definition.demands.accept(finding);
-        self
-    }
-
-    /// Makes a check inconclusive if no two requests ever overlap or, from 10 seeds on, if a handler or a route other
-    /// than `GET` is never called. By default it passes, with a warning on stderr.
-    pub fn strict(mut self) -> Self {
-        self.definition.demands.is_strict = true;
         self
     }
 
@@ -217,12 +140,6 @@ impl Simulation {
     /// The number of instances of every service; replaces the numbers given to [`service`].
     pub fn instances(mut self, instances: usize) -> Self {
         self.services.iter_mut().for_each(|spec| spec.instances = instances);
-        self
-    }
-
-    /// The number of customers; the default is 4.
-    pub fn customers(mut self, customers: u32) -> Self {
-        self.definition.profile.customers = customers;
         self
     }
 
@@ -252,13 +169,6 @@ impl Simulation {
         self
     }
 
-    /// How long to shrink a failing plan, by the system's clock; the default grows with the time of a run. Zero turns
-    /// shrinking off.
-    pub fn shrink_within(mut self, budget: Duration) -> Self {
-        self.definition.shrink_within = budget;
-        self
-    }
-
     /// Runs the seeds on all cores, in further processes. Verdict, report and fingerprint stay the same.
     ///
     /// Each process starts this test again, and ends within the check. So what the test does before the check happens in
@@ -267,38 +177,6 @@ impl Simulation {
     pub fn parallel(mut self) -> Self {
         self.definition.demands.is_parallel = true;
         self
-    }
-
-    /// Runs every seed twice and compares the traces. The default is to do this with the first seed only.
-    pub fn twice(mut self) -> Self {
-        self.definition.twice = true;
-        self
-    }
-
-    /// Runs the plans in this directory (`*.json`) first: saved plans of fixed bugs. A relative path starts at the
-    /// package's directory.
-    pub fn regressions(mut self, folder: impl Into<PathBuf>) -> Self {
-        self.definition.regressions = Some(folder.into());
-        self
-    }
-
-    /// The directory in which the plans of failures are saved; the default is `dacapo` in cargo's target directory.
-    pub fn save_plans_in(mut self, folder: impl Into<PathBuf>) -> Self {
-        self.definition.plans = Some(folder.into());
-        self
-    }
-
-    /// Runs the simulation.
-    ///
-    /// # Panics
-    /// If a property is violated, a situation never happened, or the simulation is incomplete. The message is a report
-    /// for people.
-    #[track_caller]
-    pub fn check(&self, which: Which) -> Checked {
-        match self.try_check(which) {
-            Ok(checked) => checked,
-            Err(error) => panic!("\n{error}\n"),
-        }
     }
 
     /// Like [`check`](Self::check), but returns the error.

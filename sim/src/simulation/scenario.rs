@@ -6,7 +6,7 @@ use dacapo_core::{Event, Key, ServiceName};
 use dacapo_harness::simulation::{Definition, INSPECTIONS_FROM};
 use dacapo_properties::{
     Operation, Property, Scenario, ServiceSpec, handlers,
-    scenario::{Draw, DrawnWorkload, Mock, StandIn},
+    scenario::{Draw, DrawnWorkload, Mock},
 };
 use dacapo_service::invariants::Declarations;
 
@@ -56,20 +56,11 @@ impl Scenario for ComposedScenario {
         self.calls.clone()
     }
 
-    fn stand_in(&self, outside: &ServiceName) -> Option<StandIn> {
-        let mut mock = self.mock(outside)?;
-        Some(Box::new(move |request| mock(request).served))
-    }
-
     fn mock(&self, outside: &ServiceName) -> Option<Mock> {
         self.mocks.get(outside).map(|make| make())
     }
 
-    fn workload(&self, draw: &mut dyn Draw, customers: u32, operations: usize, duration_us: u64) -> Vec<Operation> {
-        self.definition.draw(draw, customers, operations, duration_us)
-    }
-
-    fn try_workload_by_action(
+    fn workload(
         &self,
         draw: &mut dyn Draw,
         customers: u32,
@@ -79,9 +70,9 @@ impl Scenario for ComposedScenario {
         Ok(self.definition.draw_by_action(draw, customers, operations, duration_us))
     }
 
-    fn inspections(&self, operations: &[Operation], first_id: u64) -> Vec<Operation> {
+    fn inspections(&self, operations: &[Operation], first_id: u64) -> Result<Vec<Operation>, String> {
         assert!(first_id <= INSPECTIONS_FROM, "a workload has fewer operations");
-        self.definition.inspect(operations)
+        Ok(self.definition.inspect(operations))
     }
 
     fn former_releases(&self) -> Vec<ServiceSpec> {

@@ -5,6 +5,7 @@
 
 use std::{env, time::Duration};
 
+use dacapo_properties::scenario::DrawnWorkload;
 use dacapo_service::prelude::*;
 use dacapo_sim::{Engine, Outcome, Plan, Profile, RunOptions, Settings, plan::StoreKind, prelude::*, run};
 
@@ -57,12 +58,12 @@ impl Scenario for Echoes {
         vec![ServiceSpec::of(Echo, self.instances)]
     }
 
-    fn workload(&self, _: &mut dyn Draw, _: u32, operations: usize, _: u64) -> Vec<Operation> {
-        (1..=operations as u64).map(|id| Operation::get("echo", "/echo/ping").numbered(id)).collect()
+    fn workload(&self, _: &mut dyn Draw, _: u32, operations: usize, _: u64) -> Result<DrawnWorkload, String> {
+        Ok((1..=operations as u64).map(|id| Operation::get("echo", "/echo/ping").numbered(id)).collect::<Vec<_>>().into())
     }
 
-    fn inspections(&self, _: &[Operation], _: u64) -> Vec<Operation> {
-        Vec::new()
+    fn inspections(&self, _: &[Operation], _: u64) -> Result<Vec<Operation>, String> {
+        Ok(Vec::new())
     }
 
     fn properties(&self) -> Vec<Box<dyn Property>> {

@@ -183,8 +183,14 @@ fn a_violation_counts_although_its_explanation_never_comes() {
     for dies in [false, true] {
         let seen = Some(run_plan(&runner, &plan, false, Telling::Brief, &RunOptions::default()).unwrap().result);
         let (seeds, mut tally) = (&mut (1..9), Tally::default());
-        let schedule =
-            Schedule { goal: &dacapo_harness::campaign::goal::Goal::default(), seeds, engine_of: &|_| Engine::Event, keep_going: false, until_covered: None, share: None };
+        let schedule = Schedule {
+            goal: &dacapo_harness::campaign::goal::Goal::default(),
+            seeds,
+            engine_of: &|_| Engine::Event,
+            keep_going: false,
+            until_covered: None,
+            share: None,
+        };
         schedule.run(&mut Unlucky { seen, dies }, &mut tally).unwrap();
         assert_eq!((tally.seeds, tally.failed[0].failed()), (1, Some("kept")));
     }

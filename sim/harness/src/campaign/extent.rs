@@ -132,7 +132,8 @@ impl Extent {
     pub(super) fn gaps(&self, tally: &Tally, ended: CampaignEnd) -> Vec<String> {
         let mut gaps = Vec::new();
         let is_cut = !tally.is_part && self.is_cut(tally, ended);
-        for ((kind, is_at_risk), tried) in ["race", "crash"].iter().zip(self.at_risk).zip(tally.tested.routes.totals()) {
+        for ((kind, is_at_risk), tried) in ["race", "crash"].iter().zip(self.at_risk).zip(tally.tested.routes.totals())
+        {
             if is_cut && is_at_risk && tried == 0 {
                 gaps.insert(0, format!("no {kind} was tried; raise --seeds or --time"));
             }
@@ -144,7 +145,10 @@ impl Extent {
 
 #[cfg(test)]
 mod tests {
-    use crate::campaign::{goal::Goal, verdict::{Conclusion, Verdict}};
+    use crate::campaign::{
+        goal::Goal,
+        verdict::{Conclusion, Verdict},
+    };
 
     use super::*;
 

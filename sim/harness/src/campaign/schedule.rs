@@ -14,9 +14,9 @@ use super::{
     extent::Extent,
     goal::Goal,
     mix,
-    verdict::Verdict,
     result::{SeedFailure, SeedResult},
     tally::Tally,
+    verdict::Verdict,
 };
 use crate::{
     engine::Engine,
@@ -79,7 +79,8 @@ impl Schedule<'_> {
         let may_add_seeds = goal.has_light_seeds && !goal.is_sample && share.is_none();
         let mut started = Vec::new();
         let seeds = &mut seeds.inspect(|seed| started.extend(may_add_seeds.then_some(*seed)));
-        let mut ended = Schedule { goal, seeds, engine_of, keep_going, until_covered, share }.run_round(workers, tally)?;
+        let mut ended =
+            Schedule { goal, seeds, engine_of, keep_going, until_covered, share }.run_round(workers, tally)?;
         if ended != CampaignEnd::SeedsDone {
             return Ok(ended);
         }
@@ -97,7 +98,11 @@ impl Schedule<'_> {
         Ok(ended)
     }
 
-    fn run_round<E: From<JournalError>>(self, workers: &mut dyn Workers<E>, tally: &mut Tally) -> Result<CampaignEnd, E> {
+    fn run_round<E: From<JournalError>>(
+        self,
+        workers: &mut dyn Workers<E>,
+        tally: &mut Tally,
+    ) -> Result<CampaignEnd, E> {
         let Self { goal, seeds, engine_of, keep_going, until_covered, mut share } = self;
         let mut until_covered = until_covered.map(|quiet| Coverage::of(&goal.marks, quiet));
         tally.is_part = share.is_some();

@@ -66,7 +66,8 @@ impl Verdict {
         let is_premature = !tally.tested.routes.is_empty() && (ended == CampaignEnd::Interrupted || tally.seeds == 0);
         let judges_coverage = !goal.is_sample && !tally.is_part && tally.gaps.is_empty() && !is_premature;
         let shortfall = if judges_coverage { Shortfall::of(goal, tally) } else { Shortfall::default() };
-        let faults = if judges_coverage { MissedFaults::of(goal, extent, tally, ended) } else { MissedFaults::default() };
+        let faults =
+            if judges_coverage { MissedFaults::of(goal, extent, tally, ended) } else { MissedFaults::default() };
 
         // A fault or an image that is missing explains other gaps, so it comes first.
         let mut causes: Vec<String> = faults.gaps.iter().map(|fault| fault.sentence.clone()).collect();
@@ -167,7 +168,10 @@ fn conclusion_of(tally: &Tally, ended: CampaignEnd, has_tested_enough: bool) -> 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{campaign::result::SeedResult, marks::{Mark, Needs}};
+    use crate::{
+        campaign::result::SeedResult,
+        marks::{Mark, Needs},
+    };
 
     fn verdict(tally: &Tally, ended: CampaignEnd, marks: &[Mark], is_strict: bool) -> Verdict {
         let mut goal = Goal::default();
@@ -184,9 +188,7 @@ mod tests {
     #[test]
     fn a_mark_counts_only_from_a_hundred_seeds_on() {
         let marks = ["redelivered", "conflict"].map(|name| Mark { name, risk: "", needs: Needs::Nothing });
-        let of = |seeds, marks: &[Mark]| {
-            verdict(&tally(seeds), CampaignEnd::SeedsDone, marks, false).conclusion
-        };
+        let of = |seeds, marks: &[Mark]| verdict(&tally(seeds), CampaignEnd::SeedsDone, marks, false).conclusion;
         assert_eq!(of(99, &marks), Conclusion::Passed);
         assert_eq!(of(100, &marks), Conclusion::Inconclusive);
         assert_eq!(of(100, &marks[..1]), Conclusion::Passed);
@@ -199,8 +201,7 @@ mod tests {
         let mut tally = tally(1);
         let warned = r#"{"succeeded": true, "called": {}, "warned": {"no_early_read": {"runs": 1, "first": []}}}"#;
         tally.tested = serde_json::from_str(warned).unwrap();
-        let of =
-            |is_strict| verdict(&tally, CampaignEnd::SeedsDone, &[], is_strict).conclusion;
+        let of = |is_strict| verdict(&tally, CampaignEnd::SeedsDone, &[], is_strict).conclusion;
         assert_eq!([false, true].map(of), [Conclusion::Passed, Conclusion::Inconclusive]);
     }
 
@@ -229,8 +230,7 @@ mod tests {
 
     #[test]
     fn the_worst_that_happened_decides_the_conclusion() {
-        let of =
-            |tally: &Tally| verdict(tally, CampaignEnd::Interrupted, &[], false).conclusion;
+        let of = |tally: &Tally| verdict(tally, CampaignEnd::Interrupted, &[], false).conclusion;
         let failing = |seed, failure| SeedResult { failure: Some(failure), ..SeedResult::reaching(seed, &[]) };
         let mut tally = tally(3);
         assert_eq!(of(&tally), Conclusion::Interrupted);

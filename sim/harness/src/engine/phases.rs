@@ -166,7 +166,7 @@ pub fn is_done(pending: &PendingOperations, progress: &LogProgress, services: &[
 
 /// The final reads, which customers send when all is done.
 pub fn inspections(scenario: &dyn Scenario, plan: &Plan) -> Vec<Operation> {
-    let mut inspections = scenario.inspections(&plan.operations, first_inspection(plan));
+    let mut inspections = scenario.inspections(&plan.operations, first_inspection(plan)).expect("the plan was checked");
     for inspection in &mut inspections {
         inspection.customer %= plan.settings.customers;
         inspection.at_us = 0;

@@ -27,7 +27,7 @@ impl Plan {
             })
         };
         check(&self.operations, false)?;
-        check(&scenario.try_inspections(&self.operations, first_inspection(self)).map_err(PlanError::Malformed)?, true)
+        check(&scenario.inspections(&self.operations, first_inspection(self)).map_err(PlanError::Malformed)?, true)
     }
 }
 

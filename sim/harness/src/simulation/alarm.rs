@@ -9,8 +9,8 @@ use std::{
 use dacapo_core::readable::readable;
 
 use super::{
-    summary::{print_uncaptured, test},
     part, save,
+    summary::{print_uncaptured, test},
 };
 use crate::{partition::Journal, plan::Plan};
 

@@ -175,4 +175,3 @@ impl Check<'_> {
         Ok(plan)
     }
 }
-

@@ -7,7 +7,7 @@
 //! | `check`, `runs` | running saved plans, then seeds |
 //! | `workers` | further processes for a parallel check |
 //! | `alarm` | reporting and saving a violation before it is examined |
-//! | `definition` | what the builders named `Simulation` share |
+//! | `builder`, `definition` | what the builders named `Simulation` share |
 //! | `demands` | what must hold, and what must happen |
 //! | `promise`, `situation` | building those two from closures |
 //! | `outside` | mocks of external services |
@@ -23,6 +23,7 @@
 //! | `save` | where the plans and pictures of failures are saved |
 
 mod alarm;
+mod builder;
 mod check;
 mod checked;
 mod definition;

@@ -6,7 +6,7 @@ use dacapo_core::{
     Event, ServiceName,
     call::{CallRequest, Served},
 };
-use dacapo_properties::scenario::{Mock, StandIn};
+use dacapo_properties::scenario::Mock;
 use dacapo_service::{Response, outside::MockResponse};
 
 use super::{Always, Eventually, Observation, Promise};
@@ -48,12 +48,6 @@ impl<S: Clone + Send + 'static> Outside<S> {
     pub fn header(mut self, name: &str, value: impl Fn(&S, &CallRequest) -> String + Send + Sync + 'static) -> Self {
         self.headers.push((name.to_owned(), Arc::new(value)));
         self
-    }
-
-    /// Creates an instance of the mock for one run.
-    pub fn stand_in(&self) -> StandIn {
-        let mut mock = self.mock();
-        Box::new(move |request| mock(request).served)
     }
 
     /// Creates an instance of the mock for one run, with the headers of its responses.

@@ -11,9 +11,9 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     check::Check,
-    summary::reasons,
     error::{CheckError, SetupError},
     save,
+    summary::reasons,
 };
 use crate::{
     acceptance::CutShort,

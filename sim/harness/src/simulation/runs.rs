@@ -15,10 +15,10 @@ use dacapo_core::{
 use super::{
     alarm::Alarm,
     check::Check,
-    summary::{print_uncaptured, test},
     error::{CheckError, SetupError},
     failure::Failure,
     picture, save,
+    summary::{print_uncaptured, test},
     which::Environment,
     workers::{self, TestWorkers},
 };

@@ -6,8 +6,8 @@ use dacapo_core::workflow::ReachedVariants;
 
 use super::{
     check::Check,
-    summary::{print_uncaptured, test},
     save,
+    summary::{print_uncaptured, test},
 };
 use crate::{campaign::tally::Tally, workflows::Origin};
 

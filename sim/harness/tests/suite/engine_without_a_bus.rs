@@ -13,7 +13,10 @@ use dacapo_harness::{
     shrink,
     simulation::{Check, Demands, Environment, Faults, Seen, Shape, promise, seeds, situation},
 };
-use dacapo_properties::{Judge, Operation, Property, Scenario, ServiceSpec, scenario::Draw};
+use dacapo_properties::{
+    Judge, Operation, Property, Scenario, ServiceSpec,
+    scenario::{Draw, DrawnWorkload},
+};
 
 /// Two hosts that count requests, and forget the count when they crash.
 pub(crate) struct Counters {
@@ -61,13 +64,19 @@ impl Scenario for Counters {
         vec![(counter(), 2)]
     }
 
-    fn workload(&self, draw: &mut dyn Draw, customers: u32, operations: usize, duration_us: u64) -> Vec<Operation> {
+    fn workload(
+        &self,
+        draw: &mut dyn Draw,
+        customers: u32,
+        operations: usize,
+        duration_us: u64,
+    ) -> Result<DrawnWorkload, String> {
         let shape = Shape { customers, operations, lasting: Duration::from_micros(duration_us) };
-        shape.operations(draw, |draw, _| Operation::post("counter", draw.below(2).to_string()))
+        Ok(shape.operations(draw, |draw, _| Operation::post("counter", draw.below(2).to_string())).into())
     }
 
-    fn inspections(&self, _: &[Operation], _: u64) -> Vec<Operation> {
-        Vec::new()
+    fn inspections(&self, _: &[Operation], _: u64) -> Result<Vec<Operation>, String> {
+        Ok(Vec::new())
     }
 
     fn properties(&self) -> Vec<Box<dyn Property>> {

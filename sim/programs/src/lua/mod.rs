@@ -7,13 +7,8 @@ mod aliases;
 #[cfg(test)]
 mod tests;
 
-use std::time::Duration;
-
 use dacapo_core::ServiceName;
-use dacapo_harness::{
-    lua::{Invariant, draw, fails, inspections, intern},
-    simulation::{Shape, planned},
-};
+use dacapo_harness::lua::WorkloadScenario;
 use dacapo_properties::{
     Operation, Property, Scenario, ServiceSpec,
     scenario::{Draw, DrawnWorkload},
@@ -36,125 +31,63 @@ pub enum LuaError {
     Workload(String),
 }
 
-/// Programs with a workload in Lua.
+/// Programs with a workload in Lua, which may call them by the names that their compose file has.
 #[derive(Debug, Clone)]
-pub struct LuaScenario {
-    name: &'static str,
+pub struct AliasedWorkload {
+    scenario: WorkloadScenario,
     cast: Vec<(ServiceName, usize)>,
     aliases: ServiceAliases,
-    workload: LuaWorkload,
-    invariants: Vec<Invariant>,
 }
 
-impl LuaScenario {
+impl AliasedWorkload {
     /// Creates a scenario with this name from these programs and this workload.
     pub fn of(name: &str, programs: &[Program], workload: &Script) -> Result<Self, LuaError> {
-        let cast = programs.iter().map(|program| (program.spec.service.clone(), program.spec.instances)).collect();
+        let cast: Vec<_> = programs.iter().map(|it| (it.spec.service.clone(), it.spec.instances)).collect();
         let has_clients = programs.iter().any(|program| program.spec.is_client);
         let read = if has_clients { LuaWorkload::beside_clients } else { LuaWorkload::for_programs };
-        let workload = read(workload, &LuaSettings::default())?;
-        let scenario = Self {
-            name: intern(name),
-            cast,
-            aliases: ServiceAliases::new(programs),
-            invariants: Invariant::all(&workload, false),
-            workload,
-        };
-        // Report mistakes in the workload before a campaign begins.
-        planned::check(&scenario.planned()).map_err(LuaError::Workload)?;
-        let sample = scenario.operations(1, 2, 20, Duration::from_secs(10)).map_err(LuaError::Workload)?;
-        scenario.final_reads(&sample.operations).map_err(LuaError::Workload)?;
-        Ok(scenario)
-    }
-
-    fn names(&self) -> Vec<&ServiceName> {
-        self.cast.iter().map(|(name, _)| self.aliases.written(name)).collect()
-    }
-
-    fn operations(&self, seed: u64, customers: u32, count: usize, lasting: Duration) -> Result<DrawnWorkload, String> {
-        let shape = Shape { customers, operations: count, lasting };
-        let mut drawn = draw(&self.workload, seed, shape, &self.names())?;
-        drawn.operations = self.aliases.for_plan(drawn.operations);
-        Ok(drawn)
-    }
-
-    fn final_reads(&self, operations: &[Operation]) -> Result<Vec<Operation>, String> {
-        Ok(self.aliases.for_plan(inspections(&self.workload, &self.aliases.for_workload(operations), &self.names())?))
+        let (workload, aliases) = (read(workload, &LuaSettings::default())?, ServiceAliases::new(programs));
+        let targets = cast.iter().map(|(name, _)| aliases.written(name).clone()).collect();
+        let scenario = WorkloadScenario::new(name, workload, targets, false).map_err(LuaError::Workload)?;
+        Ok(Self { scenario, cast, aliases })
     }
 }
 
-impl Scenario for LuaScenario {
-    fn name(&self) -> &'static str {
-        self.name
-    }
-
+impl Scenario for AliasedWorkload {
     fn describe(&self) -> &'static str {
         "programs with a workload in Lua"
-    }
-
-    fn services(&self) -> Vec<ServiceSpec> {
-        Vec::new()
     }
 
     fn cast(&self) -> Vec<(ServiceName, usize)> {
         self.cast.clone()
     }
 
-    fn workload(&self, draw: &mut dyn Draw, customers: u32, operations: usize, duration_us: u64) -> Vec<Operation> {
-        self.try_workload(draw, customers, operations, duration_us).unwrap_or_else(|mistake| panic!("{mistake}"))
-    }
-
-    fn try_workload(
+    fn workload(
         &self,
         draw: &mut dyn Draw,
         customers: u32,
-        operations: usize,
-        duration_us: u64,
-    ) -> Result<Vec<Operation>, String> {
-        Ok(self.try_workload_by_action(draw, customers, operations, duration_us)?.operations)
-    }
-
-    fn try_workload_by_action(
-        &self,
-        draw: &mut dyn Draw,
-        customers: u32,
-        operations: usize,
-        duration_us: u64,
+        count: usize,
+        lasting_us: u64,
     ) -> Result<DrawnWorkload, String> {
-        let drawn = self.operations(draw.below(1 << 53), customers, operations, Duration::from_micros(duration_us));
-        drawn.map_err(|why| fails(self.workload.source_of_requests(), &why))
+        let mut drawn = self.scenario.workload(draw, customers, count, lasting_us)?;
+        drawn.operations = self.aliases.for_plan(drawn.operations);
+        Ok(drawn)
     }
 
-    fn inspections(&self, operations: &[Operation], first_id: u64) -> Vec<Operation> {
-        self.try_inspections(operations, first_id).unwrap_or_else(|mistake| panic!("{mistake}"))
-    }
-
-    fn try_inspections(&self, operations: &[Operation], _: u64) -> Result<Vec<Operation>, String> {
-        self.final_reads(operations).map_err(|why| fails("bus:inspect", &why))
-    }
-
-    fn declarations(&self) -> Declarations {
-        self.workload.declarations()
+    fn inspections(&self, operations: &[Operation], first_id: u64) -> Result<Vec<Operation>, String> {
+        Ok(self.aliases.for_plan(self.scenario.inspections(&self.aliases.for_workload(operations), first_id)?))
     }
 
     fn properties(&self) -> Vec<Box<dyn Property>> {
-        let properties = Invariant::properties(&self.invariants, &self.workload).into_iter();
-        properties.map(|property| self.aliases.wrap(property)).collect()
+        self.scenario.properties().into_iter().map(|property| self.aliases.wrap(property)).collect()
     }
 
-    fn action_paths(&self) -> Vec<String> {
-        self.workload.action_paths()
-    }
-
-    fn untested(&self) -> Vec<String> {
-        self.workload.untested()
-    }
-
-    fn planned(&self) -> Vec<Value> {
-        self.workload.faults()
-    }
-
-    fn situations(&self) -> Vec<&'static str> {
-        self.workload.situations().iter().map(|name| intern(name)).collect()
+    dacapo_properties::unchanged! {
+        name() -> &'static str;
+        services() -> Vec<ServiceSpec>;
+        declarations() -> Declarations;
+        action_paths() -> Vec<String>;
+        untested() -> Vec<String>;
+        planned() -> Vec<Value>;
+        situations() -> Vec<&'static str>;
     }
 }

@@ -10,7 +10,7 @@ use dacapo_service::{
     lua::{LuaSettings, LuaWorkload, Script},
 };
 
-use super::{Invariant, LuaScenario};
+use super::{AliasedWorkload, WorkloadScenario};
 
 const WORKLOAD: &str = r#"
 bus:workload(function(customers, operations, seconds)
@@ -28,28 +28,25 @@ bus:invariant("is_quiet", function(seen)
 end)
 "#;
 
-fn scenario(text: &str) -> Result<LuaScenario, String> {
+fn scenario(text: &str) -> Result<AliasedWorkload, String> {
     let script = Script::of("workload.lua", text);
     let workload = LuaWorkload::for_programs(&script, &LuaSettings::default()).map_err(|error| error.to_string())?;
-    let invariants = Invariant::all(&workload, false);
-    Ok(LuaScenario {
-        name: "programs of a test",
+    Ok(AliasedWorkload {
         cast: vec![(ServiceName::of("notes"), 1)],
         aliases: super::ServiceAliases::new(&[]),
-        invariants,
-        workload,
+        scenario: WorkloadScenario::new("programs of a test", workload, vec![ServiceName::of("notes")], false)?,
     })
 }
 
 #[test]
 fn customers_read_in_the_end_what_the_script_names() {
     let scenario = scenario(WORKLOAD).expect("it is right");
-    let asked = scenario.operations(1, 1, 1, std::time::Duration::from_secs(1)).expect("it is right").operations;
+    let asked = scenario.workload(&mut dacapo_harness::draw::Stream::new(1, "test"), 1, 1, 1_000_000).expect("it is right").operations;
     assert_eq!((asked[0].method, asked[0].body.as_str()), (Method::Put, "7"));
-    let read = scenario.inspections(&asked, 0);
+    let read = scenario.inspections(&asked, 0).unwrap();
     assert_eq!((read[0].method, read[0].path.as_str(), read[0].body.as_str()), (Method::Get, "/notes/1", ""));
     // Shrinking may leave no operation.
-    assert_eq!(scenario.inspections(&[], 0), []);
+    assert_eq!(scenario.inspections(&[], 0).unwrap(), []);
 }
 
 #[test]

@@ -6,8 +6,8 @@ use std::sync::Arc;
 
 use dacapo_harness::{
     Outcome, Plan, PlanError, Profile, RunOptions, Runner,
-    simulation::{Check, CheckError, Checked, Environment, SetupError, Which},
     campaign::{extent::Extent, goal::Goal, tally::Tally},
+    simulation::{Check, CheckError, Checked, Environment, SetupError, Which},
     verify::Calls,
 };
 use dacapo_properties::Scenario;
@@ -54,7 +54,8 @@ impl Simulation {
         let jobs = std::thread::available_parallelism().map_or(1, usize::from);
         let attended = crate::hold::of_test(&trials)?;
         let extent = |goal: &Goal, tally: &Tally| {
-            let (substitutes, is_in_doubt) = (self.substitutes.iter().cloned().collect(), runs.branches().are_in_doubt());
+            let (substitutes, is_in_doubt) =
+                (self.substitutes.iter().cloned().collect(), runs.branches().are_in_doubt());
             Extent { substitutes, is_in_doubt, ..trials.extent(goal, tally).unwrap_or_default() }
         };
         let check = self.definition.check(attended.as_deref().unwrap_or(&trials));

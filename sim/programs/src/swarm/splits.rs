@@ -106,7 +106,7 @@ pub(super) fn spread_work(plan: &mut Plan, scenario: &dyn Scenario, profile: &Pr
         }
     }
     let mut stream = Stream::new(plan.seed, "workload");
-    let drawn = scenario.try_workload_by_action(&mut stream, profile.customers, profile.operations, run_us)?;
+    let drawn = scenario.workload(&mut stream, profile.customers, profile.operations, run_us)?;
     plan.operations = drawn.operations;
     plan.details.actions = drawn.actions;
     Ok(())

@@ -95,7 +95,10 @@ fn the_bank_as_it_is_deployed_keeps_its_promises() {
     let checked = Simulation::of_programs(programs)
         .named("deployed-bank")
         .workload(|draw, shape| {
-            bank().workload(draw, shape.customers, shape.operations, shape.lasting.as_micros() as u64)
+            bank()
+                .workload(draw, shape.customers, shape.operations, shape.lasting.as_micros() as u64)
+                .expect("is drawn")
+                .operations
         })
         .inspect(|_| vec![Operation::get("bus", "/v1/events?limit=1000")])
         .eventually(log)

@@ -3,7 +3,10 @@
 use std::sync::Arc;
 
 use dacapo_core::trace::Record;
-use dacapo_properties::{Operation, Property, Scenario, ServiceSpec, Verdict, Violation, scenario::Draw};
+use dacapo_properties::{
+    Operation, Property, Scenario, ServiceSpec, Verdict, Violation,
+    scenario::{Draw, DrawnWorkload},
+};
 
 use super::{Flaw, Tally};
 
@@ -36,10 +39,16 @@ impl Scenario for JudgedTally {
     fn services(&self) -> Vec<ServiceSpec> {
         Tally(Flaw::None).services()
     }
-    fn workload(&self, draw: &mut dyn Draw, customers: u32, operations: usize, duration_us: u64) -> Vec<Operation> {
+    fn workload(
+        &self,
+        draw: &mut dyn Draw,
+        customers: u32,
+        operations: usize,
+        duration_us: u64,
+    ) -> Result<DrawnWorkload, String> {
         Tally(Flaw::None).workload(draw, customers, operations, duration_us)
     }
-    fn inspections(&self, operations: &[Operation], first_id: u64) -> Vec<Operation> {
+    fn inspections(&self, operations: &[Operation], first_id: u64) -> Result<Vec<Operation>, String> {
         Tally(Flaw::None).inspections(operations, first_id)
     }
     fn properties(&self) -> Vec<Box<dyn Property>> {

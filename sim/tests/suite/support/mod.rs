@@ -8,7 +8,10 @@ use dacapo_core::{
     Event, EventType, Key, NodeName, ServiceName,
     trace::{Record, What},
 };
-use dacapo_properties::{Operation, Property, Scenario, ServiceSpec, Verdict, Violation, scenario::Draw};
+use dacapo_properties::{
+    Operation, Property, Scenario, ServiceSpec, Verdict, Violation,
+    scenario::{Draw, DrawnWorkload},
+};
 use dacapo_service::{
     Instance, InstanceConfig, Interrupt, Machine, Method, Request, Response, Route, Service, service::Context,
 };
@@ -125,7 +128,13 @@ impl Scenario for Tally {
         vec![spec(Tallies(self.0), 2), spec(Mirrors(self.0), 2)]
     }
 
-    fn workload(&self, draw: &mut dyn Draw, customers: u32, operations: usize, duration_us: u64) -> Vec<Operation> {
+    fn workload(
+        &self,
+        draw: &mut dyn Draw,
+        customers: u32,
+        operations: usize,
+        duration_us: u64,
+    ) -> Result<DrawnWorkload, String> {
         let operation = |id| Operation {
             id,
             customer: draw.below(u64::from(customers)) as u32,
@@ -137,16 +146,16 @@ impl Scenario for Tally {
             body: format!("{{\"n\":{}}}", draw.below(100)),
             details: dacapo_core::details::RequestDetails::default(),
         };
-        (1..=operations as u64).map(operation).collect()
+        Ok((1..=operations as u64).map(operation).collect::<Vec<_>>().into())
     }
 
-    fn inspections(&self, _operations: &[Operation], first_id: u64) -> Vec<Operation> {
+    fn inspections(&self, _operations: &[Operation], first_id: u64) -> Result<Vec<Operation>, String> {
         let look = |tally| Operation {
             id: first_id + tally,
             customer: 0,
             ..Operation::get("tallies", format!("/tallies/{tally}"))
         };
-        (0..TALLIES).map(look).collect()
+        Ok((0..TALLIES).map(look).collect())
     }
 
     fn properties(&self) -> Vec<Box<dyn Property>> {

@@ -13,7 +13,10 @@ use dacapo_picture::detail::{
         Store, Transaction,
     },
 };
-use dacapo_properties::{Property, Scenario, ServiceSpec, Violation, scenario::Draw};
+use dacapo_properties::{
+    Property, Scenario, ServiceSpec, Violation,
+    scenario::{Draw, DrawnWorkload},
+};
 
 use super::*;
 
@@ -36,12 +39,16 @@ impl Scenario for Plain {
         Vec::new()
     }
 
-    fn workload(&self, _: &mut dyn Draw, _: u32, _: usize, _: u64) -> Vec<dacapo_properties::Operation> {
-        Vec::new()
+    fn workload(&self, _: &mut dyn Draw, _: u32, _: usize, _: u64) -> Result<DrawnWorkload, String> {
+        Ok(Vec::new().into())
     }
 
-    fn inspections(&self, _: &[dacapo_properties::Operation], _: u64) -> Vec<dacapo_properties::Operation> {
-        Vec::new()
+    fn inspections(
+        &self,
+        _: &[dacapo_properties::Operation],
+        _: u64,
+    ) -> Result<Vec<dacapo_properties::Operation>, String> {
+        Ok(Vec::new())
     }
 
     fn properties(&self) -> Vec<Box<dyn Property>> {
