@@ -39,32 +39,45 @@
 
 #[doc(hidden)]
 pub mod backup_lag;
+#[doc(hidden)]
 pub mod clock;
+#[doc(hidden)]
 pub mod cluster;
+#[doc(hidden)]
 pub mod copy;
+#[cfg(feature = "forks")]
+#[doc(hidden)]
 pub mod forks;
+#[doc(hidden)]
 pub mod location;
 #[doc(hidden)]
 pub mod lost;
 pub mod memory;
 #[doc(hidden)]
 pub mod offline;
+#[doc(hidden)]
 pub mod overview;
 mod page;
+#[doc(hidden)]
 pub mod personal;
+#[doc(hidden)]
 pub mod port;
 #[cfg(feature = "postgres")]
 pub mod postgres;
 #[cfg(feature = "testing")]
+#[doc(hidden)]
 pub mod recording;
 pub mod server;
 pub mod sqlite;
 pub mod threaded;
 #[cfg(feature = "tls")]
 pub mod tls;
+mod types_changed;
 #[doc(hidden)]
 pub mod unfinished;
 
 pub use location::StoreReader;
 pub use memory::MemoryStore;
-pub use sqlite::{SqliteReader, SqliteStore, Standing};
+#[doc(hidden)]
+pub use sqlite::Standing;
+pub use sqlite::{SqliteReader, SqliteStore};

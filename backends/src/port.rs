@@ -37,7 +37,6 @@ pub struct Size {
 }
 
 /// The file system that holds a store.
-#[doc(hidden)]
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Space {
@@ -64,19 +63,16 @@ pub trait StorePort: Send + Sync + 'static {
     /// The newest term that was handed out.
     fn current_term(&self) -> Pending<Term>;
     /// The keys whose events hold personal values of these persons. `None` if the store cannot find that out.
-    #[doc(hidden)]
     fn keys_about(&self, persons: Vec<Key>) -> Pending<Option<AffectedKeys>> {
         drop(persons);
         Box::pin(std::future::ready(Ok(None)))
     }
     /// Answers the request of a following backup.
-    #[doc(hidden)]
     fn changes(&self, request: String) -> Pending<Vec<u8>> {
         drop(request);
         Box::pin(std::future::ready(Err(StoreError::cannot_be_followed())))
     }
     /// Starts recording what each commit changes, for followers.
-    #[doc(hidden)]
     fn note_changes(&self) -> Pending<()> {
         Box::pin(std::future::ready(Err(StoreError::cannot_be_followed())))
     }
@@ -90,17 +86,14 @@ pub trait StorePort: Send + Sync + 'static {
         None
     }
     /// The space on the store's file system, or `None` if the store is not a file. Never blocks.
-    #[doc(hidden)]
     fn space(&self) -> Option<Space> {
         None
     }
     /// When a follower last held everything, even if that was before this process started. Never blocks.
-    #[doc(hidden)]
     fn latest_backup(&self) -> Option<LatestBackup> {
         None
     }
     /// Sets what [`latest_backup`](Self::latest_backup) returns. It does not wait for a disk.
-    #[doc(hidden)]
     fn note_backup(&self, _latest: LatestBackup) {}
     /// The cluster member behind this port, if any. With one, the server is a standby until `recover` completes.
     fn member(&self) -> Option<&Member> {

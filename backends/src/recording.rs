@@ -29,14 +29,12 @@ impl<S> RecordingStore<S> {
 }
 
 /// The look-up whose result [`is_in`] needs, for a commit that cannot be recognised from the recovered state alone.
-#[doc(hidden)]
 pub fn proof_of(commit: &Commit) -> Option<LookUp> {
     let first = commit.completions.first().filter(|_| commit.events.is_empty())?;
     Some(LookUp { completions: vec![(first.service.clone(), first.position)], ..LookUp::default() })
 }
 
 /// Whether the store's last commit, whose outcome is unknown, survived recovery. `proof` answers the look-up of `proof_of`.
-#[doc(hidden)]
 pub fn is_in(commit: &Commit, recovered: &Recovered, proof: Option<Found>) -> bool {
     // A commit is atomic, so one event or one completion shows whether all of it is there.
     if let Some(last) = commit.events.last() {

@@ -78,7 +78,7 @@ impl Certificate {
     }
 
     /// Reloads the files if they have changed, and returns whether they had. After an error the previous certificate stays in use.
-    pub fn refresh(&self) -> Result<bool, TlsError> {
+    pub(crate) fn refresh(&self) -> Result<bool, TlsError> {
         let times = file_times(&self.chain, &self.key);
         let known = self.current.read().unwrap_or_else(PoisonError::into_inner).1;
         if times == known {
@@ -163,6 +163,10 @@ fn read_text(path: &Path) -> Result<Vec<u8>, String> {
     text_file::decode(&text).map(String::into_bytes).map_err(|error| error.to_string())
 }
 
+#[expect(
+    deprecated,
+    reason = "the provider with post-quantum ciphers is a large build in C, which every user's test would compile"
+)]
 fn provider() -> CryptoProvider {
     ring::default_provider()
 }

@@ -26,22 +26,22 @@ pub struct Refusal {
 
 impl Refusal {
     /// 404: the subject of the request does not exist.
-    pub fn not_found(sentence: impl Into<String>) -> Self {
+    pub(crate) fn not_found(sentence: impl Into<String>) -> Self {
         Self { status: 404, sentence: sentence.into() }
     }
 
     /// 409: the request is not possible in the current state.
-    pub fn conflict(sentence: impl Into<String>) -> Self {
+    pub(crate) fn conflict(sentence: impl Into<String>) -> Self {
         Self { status: 409, sentence: sentence.into() }
     }
 
     /// 422: the request is not what the route expects.
-    pub fn unprocessable(sentence: impl Into<String>) -> Self {
+    pub(crate) fn unprocessable(sentence: impl Into<String>) -> Self {
         Self { status: 422, sentence: sentence.into() }
     }
 
     /// 503: the outcome is not known yet, but will be when the same request is repeated.
-    pub fn ask_again(sentence: impl Into<String>) -> Self {
+    pub(crate) fn ask_again(sentence: impl Into<String>) -> Self {
         Self { status: 503, sentence: sentence.into() }
     }
 }
@@ -111,17 +111,17 @@ pub fn text(what: &str, text: String) -> Result<String, Refusal> {
 }
 
 /// The user that the path names.
-pub fn user_in_path(request: &Request) -> Result<UserId, Refusal> {
+pub(crate) fn user_in_path(request: &Request) -> Result<UserId, Refusal> {
     Ok(UserId::new(request.parameter("id"))?)
 }
 
 /// The account that the path names.
-pub fn account_in_path(request: &Request) -> Result<AccountId, Refusal> {
+pub(crate) fn account_in_path(request: &Request) -> Result<AccountId, Refusal> {
     Ok(AccountId::new(request.parameter("id"))?)
 }
 
 /// The transaction that the path names.
-pub fn transaction_in_path(request: &Request) -> Result<TransactionId, Refusal> {
+pub(crate) fn transaction_in_path(request: &Request) -> Result<TransactionId, Refusal> {
     Ok(TransactionId::new(request.parameter("id"))?)
 }
 

@@ -8,7 +8,7 @@ use dacapo_core::Key;
 use serde::{Deserialize, Serialize};
 
 /// The most bytes that an id may have: enough for a UUID with a prefix, short enough for a line.
-pub const ID_BYTES_MAX: usize = 64;
+pub(crate) const ID_BYTES_MAX: usize = 64;
 
 /// Why a text is not a valid id.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -101,7 +101,7 @@ ids! {
 
 impl UserId {
     /// The key of the user's events.
-    pub fn key(&self) -> Key {
+    pub(crate) fn key(&self) -> Key {
         Key::of(format!("user-{self}"))
     }
 }
@@ -114,7 +114,7 @@ impl AccountId {
 
     /// The key of the request to create the account. It is a separate key, so that a second request conflicts only within
     /// the users service, and never with the account's payments.
-    pub fn creation_key(&self) -> Key {
+    pub(crate) fn creation_key(&self) -> Key {
         Key::of(format!("creation-{self}"))
     }
 }

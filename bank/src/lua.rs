@@ -169,12 +169,12 @@ impl Scenario for LuaBank {
         Bank.personal_fields()
     }
 
-    fn tell(&self, event: &Event, together: &[&Event]) -> Option<String> {
-        Bank.tell(event, together)
+    fn event_words(&self, event: &Event, together: &[&Event]) -> Option<String> {
+        Bank.event_words(event, together)
     }
 
-    fn tell_state(&self, key: &Key, events: &[&Event]) -> Option<String> {
-        Bank.tell_state(key, events)
+    fn state_words(&self, key: &Key, events: &[&Event]) -> Option<String> {
+        Bank.state_words(key, events)
     }
 
     fn properties(&self) -> Vec<Box<dyn Property>> {

@@ -49,7 +49,7 @@ impl Pence {
     }
 
     /// Whether the amount is zero.
-    pub const fn is_zero(self) -> bool {
+    pub(crate) const fn is_zero(self) -> bool {
         self.0 == 0
     }
 

@@ -23,7 +23,7 @@ pub fn bank() -> Bank {
 
 /// The query string of a final read. By it a property distinguishes such a read from a customer's own GET, and demands
 /// that it shows everything that is in the log when it is sent.
-pub const INSPECTION: &str = "?inspection=1";
+pub(crate) const INSPECTION: &str = "?inspection=1";
 
 /// A service of the bank. The accounts service has three instances, so that decisions on money race. The others have two.
 fn spec<S: Service>(service: S, instances: usize) -> ServiceSpec {
@@ -97,11 +97,11 @@ impl Scenario for Bank {
         ]
     }
 
-    fn tell(&self, event: &Event, together: &[&Event]) -> Option<String> {
+    fn event_words(&self, event: &Event, together: &[&Event]) -> Option<String> {
         words::describe_event(event, together)
     }
 
-    fn tell_state(&self, key: &Key, events: &[&Event]) -> Option<String> {
+    fn state_words(&self, key: &Key, events: &[&Event]) -> Option<String> {
         words::describe_state(key, events)
     }
 
@@ -147,7 +147,7 @@ mod tests {
 
     #[test]
     fn every_operation_and_inspection_finds_its_route() {
-        let plan = Bank.workload(&mut Counter::new(3), 4, 120, 10_000_000);
+        let plan = Bank.workload(&mut Counter::new(3), 4, 120, 10_000_000).unwrap().operations;
         let specs = Bank.services();
         let inspections = Bank.inspections(&plan, 1_000).unwrap();
         for operation in plan.iter().chain(&inspections) {
@@ -158,7 +158,7 @@ mod tests {
 
     #[test]
     fn inspections_look_at_everything_once() {
-        let plan = Bank.workload(&mut Counter::new(5), 4, 120, 10_000_000);
+        let plan = Bank.workload(&mut Counter::new(5), 4, 120, 10_000_000).unwrap().operations;
         let inspections = Bank.inspections(&plan, 1_000).unwrap();
         let paths: BTreeSet<_> = inspections.iter().map(|operation| &operation.path).collect();
         assert_eq!(paths.len(), inspections.len(), "each once");

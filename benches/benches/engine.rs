@@ -7,7 +7,8 @@ use std::time::Duration;
 
 use criterion::{Criterion, Throughput, criterion_group, criterion_main};
 use dacapo_bank::Bank;
-use dacapo_sim::{Engine, Plan, Profile, RunOptions, plan::StoreKind, run};
+use dacapo_engines::run;
+use dacapo_harness::{Engine, Plan, Profile, RunOptions, plans::plan::StoreKind};
 
 /// Plans of these seeds are carried out one after the other.
 const SEEDS: u64 = 16;

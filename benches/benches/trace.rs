@@ -8,12 +8,12 @@ use std::{hint::black_box, sync::LazyLock};
 use criterion::{BatchSize, Criterion, Throughput, criterion_group, criterion_main};
 use dacapo_bank::Bank;
 use dacapo_core::trace::{Fingerprint, Record};
-use dacapo_properties::{Judge, Known, Scenario, bus_observers};
-use dacapo_sim::{
+use dacapo_engines::run;
+use dacapo_harness::{
     Plan, Profile, RunOptions,
-    recorder::{Keep, Recorder},
-    run,
+    runs::recorder::{Keep, Recorder},
 };
+use dacapo_properties::{Judge, Known, Scenario, bus_observers};
 
 const SEEDS: u64 = 8;
 

@@ -1,6 +1,8 @@
 //! The bridge between a bus and a topic of Kafka: the code of `dacapo bridge`. It is a client of both, and keeps no state
 //! of its own.
 //!
+//! This crate is internal to Dacapo. Its items change in any release.
+//!
 //! | module | what lives there |
 //! |---|---|
 //! | `outbound` | a service that sends events to the topic |

@@ -166,8 +166,7 @@ impl Snapshot<'_> {
                 if !is_missed(&path) || self.rules.is_untested(&path) {
                     continue;
                 }
-                let advice =
-                    successor.map(|new| format!("; if it is `{new}` now, read that first")).unwrap_or_default();
+                let advice = successor.map_or_default(|new| format!("; if it is `{new}` now, read that first"));
                 let since = rfc3339_millis(last_time);
                 sentences.push(format!("`{name}` reads {path}, which no {event_type} has had since {since}{advice}"));
             }

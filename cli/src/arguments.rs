@@ -5,8 +5,9 @@ use std::{ffi::OsString, net::SocketAddr, path::PathBuf};
 
 use clap::{Args, CommandFactory as _, FromArgMatches as _, Parser, Subcommand, ValueEnum};
 use clap_complete::Shell;
+use dacapo_harness::{Engine, Engines};
 use dacapo_service::lua::StateAt;
-use dacapo_sim::{Engine, Engines};
+use dacapo_terminal::exit;
 
 use crate::{
     administer::{RetryArguments, SkipArguments, TypesArguments},
@@ -15,7 +16,7 @@ use crate::{
     client::ClientArguments,
     demo::DemoArguments,
     diagnose::arguments::{BlameArguments, ShrinkArguments},
-    exit, help,
+    help,
     restore::RestoreArguments,
     service::serviced::{self, ServicedArguments},
     settings::SettingArguments,
@@ -285,7 +286,7 @@ pub(crate) struct ServiceArguments {
     #[arg(value_name = "FILE.lua")]
     pub(crate) script: PathBuf,
     /// The address of the bus, or several with commas; `DACAPO_BUS` sets the default
-    #[arg(long, value_name = "URL", default_value_t = crate::client::default_bus("ws"))]
+    #[arg(long, value_name = "URL", default_value_t = dacapo_terminal::arguments::default_bus("ws"))]
     pub(crate) bus: String,
     /// Serve the HTTP routes of the service at this address
     #[arg(long, value_name = "ADDR", value_parser = address)]
@@ -407,7 +408,7 @@ pub(crate) struct WhyArguments {
     #[arg(long, visible_alias = "store", value_name = "FILE|URL", conflicts_with = "bus")]
     pub(crate) db: Option<PathBuf>,
     /// The address of the bus, or several with commas; `DACAPO_BUS` sets the default
-    #[arg(long, value_name = "URL", default_value_t = crate::client::default_bus("http"))]
+    #[arg(long, value_name = "URL", default_value_t = dacapo_terminal::arguments::default_bus("http"))]
     pub(crate) bus: String,
     /// How to reach it
     #[command(flatten)]
@@ -572,15 +573,8 @@ pub(crate) fn address(text: &str) -> Result<SocketAddr, String> {
     text.parse().map_err(refused)
 }
 
-pub(crate) fn duration(text: &str) -> Result<std::time::Duration, String> {
-    dacapo_core::duration::parse(text)
-        .ok_or_else(|| format!("{text:?} is not a duration; use a number with ms, s, m or h, such as 90s"))
-}
-
 #[cfg(test)]
 mod tests {
-    use clap::CommandFactory as _;
-
     use super::*;
 
     #[test]
@@ -607,15 +601,5 @@ mod tests {
         let refused = Arguments::command().try_get_matches_from(["dacapo", "serve", "--listen", "localhost:7171"]);
         let message = refused.expect_err("is refused").to_string();
         assert!(message.contains("such as 127.0.0.1:7171"), "{message}");
-    }
-
-    #[test]
-    fn durations_have_a_unit() {
-        assert_eq!(duration("90s"), Ok(std::time::Duration::from_secs(90)));
-        assert_eq!(duration("15m"), Ok(std::time::Duration::from_secs(900)));
-        assert_eq!(duration("1.5h"), Ok(std::time::Duration::from_secs(5_400)));
-        for text in ["", "90", "s", "1.5", "-1s", "9999999999999999999s"] {
-            assert!(duration(text).is_err(), "{text}");
-        }
     }
 }

@@ -9,8 +9,7 @@ use dacapo_service::{
     Client, TOKEN_VARIABLE,
     driver::{BusAddress, BusConnect, Connect as _, TlsRoots, find_leader},
 };
-
-use crate::{exit::Usage, files};
+use dacapo_terminal::{exit::Usage, files};
 
 /// What is the same for every verb that talks to a bus.
 #[derive(Debug, Clone, Default, Args)]
@@ -68,12 +67,6 @@ impl ClientArguments {
         }
         client.build().map_err(usage)
     }
-}
-
-/// The default of `--bus`, for verbs that always need a bus.
-pub(crate) fn default_bus(scheme: &str) -> String {
-    let given = std::env::var("DACAPO_BUS").ok().filter(|text| !text.trim().is_empty());
-    given.unwrap_or_else(|| format!("{scheme}://127.0.0.1:7171"))
 }
 
 fn usage(error: impl std::error::Error) -> anyhow::Error {

@@ -12,15 +12,17 @@ use dacapo_core::{
     planted::{self, Planted},
     store::StoreError,
 };
+use dacapo_terminal::{
+    Terminal,
+    exit::{Exit, Usage},
+};
 use serde::Serialize;
 use tokio::time::{sleep, timeout};
 
 use crate::{
-    exit::{Exit, Usage},
     production, served_stores,
     settings::ClusterSettings,
     store,
-    terminal::Terminal,
     wrong_store::{self, Creation},
 };
 

@@ -2,12 +2,9 @@
 
 use clap::CommandFactory as _;
 use clap_complete::generate;
+use dacapo_terminal::{Terminal, exit::Exit};
 
-use crate::{
-    arguments::{Arguments, CompletionsArguments},
-    exit::Exit,
-    terminal::Terminal,
-};
+use crate::arguments::{Arguments, CompletionsArguments};
 
 /// Prints a completion script.
 pub(crate) fn run(terminal: &Terminal, arguments: &CompletionsArguments) -> Exit {

@@ -4,15 +4,11 @@ use std::{path::PathBuf, time::Duration};
 
 use clap::Args;
 use dacapo_backends::{copy, location};
+use dacapo_picture::words::{count, grouped};
+use dacapo_terminal::{Terminal, exit::Exit, interrupt::Interrupt, stopwatch::Stopwatch, strong};
 use serde::Serialize;
 
-use crate::{
-    exit::Exit,
-    interrupt::Interrupt,
-    stopwatch::Stopwatch,
-    store,
-    terminal::{Terminal, count, grouped, strong},
-};
+use crate::store;
 
 /// Printed below the options of `--help`.
 const HELP: &str = "\

@@ -14,20 +14,24 @@ use std::{
     time::Duration,
 };
 
+use dacapo_campaign::seed::Seed;
 use dacapo_core::digest::digest_of;
-use dacapo_sim::disk::crash::{
+use dacapo_picture::words::{count, grouped};
+use dacapo_selftest::crash::{
     CrashOutcome, Medium, Verdict, crash_run, followed_forgetting_run, forgetting_run, fork_run,
+};
+use dacapo_terminal::{
+    Progress, ProgressState, Terminal, bad,
+    exit::{Exit, Usage},
+    good,
+    interrupt::Interrupt,
+    span,
+    stopwatch::Stopwatch,
+    strong,
 };
 use serde::Serialize;
 
-use crate::{
-    arguments::DiskName,
-    exit::{Exit, Usage},
-    interrupt::Interrupt,
-    seed::Seed,
-    stopwatch::Stopwatch,
-    terminal::{Progress, ProgressState, Terminal, bad, count, good, grouped, span, strong},
-};
+use crate::arguments::DiskName;
 
 /// The first seed unless `--seed` names one.
 const FIRST_SEED: Seed = Seed(1);

@@ -9,16 +9,11 @@ use dacapo_backends::{
     sqlite::Options,
 };
 use dacapo_core::{Position, TokenName, hooks::Clock as _, moment::Moment, store::StoreError};
+use dacapo_picture::words::count;
+use dacapo_terminal::{Terminal, exit::Exit, good, interrupt::Interrupt};
 use serde_json::json;
 
-use crate::{
-    exit::Exit,
-    interrupt::Interrupt,
-    old_calls::OldCalls,
-    store::cli_error,
-    terminal::{Terminal, count, good},
-    wrong_store,
-};
+use crate::{old_calls::OldCalls, store::cli_error, wrong_store};
 
 /// `fork`
 #[derive(Debug, Args)]

@@ -1,8 +1,8 @@
 //! What the binary `dacapo` does: it gives the simulator its scenarios, and the bus its store and port.
 //!
 //! Each verb has a module of its own. This crate decides nothing about events, lanes or faults: it parses the command
-//! line, calls the crate that does the work, and prints the result for people or, with `--json`, for programs. Only
-//! `terminal` prints. Only this crate uses `anyhow`; the others have typed errors.
+//! line, calls the crate that does the work, and prints the result for people or, with `--json`, for programs. It
+//! prints through `dacapo-terminal`.
 //!
 //! It is a library only because cargo then compiles it beside the crates that it uses, and not after them.
 
@@ -24,48 +24,29 @@ mod demo;
 mod diagnose;
 mod doctor;
 mod events;
-mod exit;
-mod files;
 mod forget;
 mod forks;
 mod help;
-mod inputs;
-mod interrupt;
 mod list;
 mod logging;
-mod moving_consumer;
 mod new;
 mod old_calls;
 mod past;
 mod production;
-mod programs;
-mod provenance;
 mod publish;
-mod renewals;
-mod report;
-mod repository;
 mod restore;
-mod rolling_update;
-mod scenario_files;
 mod search;
-mod secrets;
-mod seed;
 mod serve;
 mod served_stores;
 mod service;
 mod settings;
 mod sim_command;
-mod stopwatch;
 mod store;
 mod streams;
-mod subject;
-mod subscriptions;
-mod terminal;
 mod token;
 mod verify;
 mod view;
 mod why;
-mod work_directory;
 mod wrong_store;
 
 use std::{
@@ -74,8 +55,8 @@ use std::{
 };
 
 use arguments::{Arguments, Verb};
-use exit::Exit;
-use terminal::Terminal;
+use dacapo_campaign::{report, running};
+use dacapo_terminal::{Terminal, exit::Exit};
 
 /// Runs the command line of this process.
 pub fn run() -> ExitCode {
@@ -94,7 +75,7 @@ fn run_verb(terminal: &Terminal, verb: Verb) -> Exit {
         logging::warn_of_stores();
     }
     let result = match verb {
-        Verb::Sim(arguments) => sim_command::explore::run(terminal, &arguments),
+        Verb::Sim(arguments) => sim_command::campaign::run(terminal, &arguments),
         Verb::Replay(arguments) => sim_command::replay::run(terminal, &arguments),
         Verb::Shrink(arguments) => diagnose::shrink::run(terminal, &arguments),
         Verb::Blame(arguments) => diagnose::blame::run(terminal, &arguments),
@@ -137,7 +118,7 @@ fn run_verb(terminal: &Terminal, verb: Verb) -> Exit {
         Verb::Doctor(arguments) => doctor::run(terminal, &arguments),
         Verb::Completions(arguments) => Ok(completions::run(terminal, &arguments)),
         Verb::Man => completions::manual(terminal),
-        Verb::Worker => sim_command::worker::run(),
+        Verb::Worker => running::worker::run(),
     };
     result.unwrap_or_else(|error| {
         terminal.error(&error);

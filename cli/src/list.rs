@@ -1,39 +1,11 @@
 //! `dacapo list`: every name that the command line takes, each with a sentence.
 
+use dacapo_campaign::catalogue::{self, Item};
 use dacapo_core::planted::Bug;
+use dacapo_terminal::{Terminal, exit::Exit, strong};
 use serde::Serialize;
 
-use crate::{
-    arguments::{ListArguments, ListSubject},
-    exit::Exit,
-    sim_command::catalogue,
-    terminal::{Terminal, strong},
-};
-
-/// A name with its sentence.
-#[derive(Debug, Serialize)]
-pub(crate) struct Item {
-    /// As the command line takes it.
-    pub(crate) name: String,
-    /// One line.
-    pub(crate) sentence: String,
-    /// For a kind of fault, where it can occur: `bus`, `programs`.
-    #[serde(skip_serializing_if = "<[_]>::is_empty")]
-    pub(crate) applies_to: &'static [&'static str],
-    /// For a property, the kind of campaign that judges it.
-    #[serde(skip_serializing_if = "str::is_empty")]
-    pub(crate) scope: &'static str,
-    /// For a property, when it fails that campaign.
-    #[serde(skip_serializing_if = "str::is_empty")]
-    pub(crate) fails: &'static str,
-}
-
-impl Item {
-    /// A name with its sentence.
-    pub(crate) fn new(name: impl Into<String>, sentence: impl Into<String>) -> Self {
-        Self { name: name.into(), sentence: sentence.into(), applies_to: &[], scope: "", fails: "" }
-    }
-}
+use crate::arguments::{ListArguments, ListSubject};
 
 #[derive(Serialize)]
 struct ItemLine<'a> {
@@ -72,9 +44,10 @@ pub(crate) fn run(terminal: &Terminal, arguments: &ListArguments) -> Exit {
 
 fn items(subject: ListSubject) -> Vec<Item> {
     match subject {
-        ListSubject::Scenarios => {
-            crate::subject::listed().iter().map(|scenario| Item::new(scenario.name(), scenario.describe())).collect()
-        }
+        ListSubject::Scenarios => dacapo_campaign::subject::listed()
+            .iter()
+            .map(|scenario| Item::new(scenario.name(), scenario.describe()))
+            .collect(),
         ListSubject::Profiles => catalogue::profiles(),
         ListSubject::Properties => catalogue::properties(),
         ListSubject::Faults => catalogue::faults(),

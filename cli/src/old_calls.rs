@@ -12,9 +12,9 @@ use dacapo_core::{
     hooks::Clock as _,
     store::{LaneRecord, LookUp, Query, Reader, ServiceRecord, StoreError},
 };
+use dacapo_picture::words::count;
+use dacapo_terminal::Terminal;
 use serde::Serialize;
-
-use crate::terminal::{Terminal, count};
 
 /// Ends each warning about calls that are sent again.
 pub(crate) const RISK: &str = "a provider that has forgotten their idempotency keys acts twice";

@@ -25,6 +25,7 @@ use dacapo_core::{
     store::{Reader, StoreError},
     system::{self, SystemClock},
 };
+use dacapo_terminal::exit::Usage;
 use tokio::{
     net::TcpListener,
     runtime::{Builder, Runtime},
@@ -32,7 +33,6 @@ use tokio::{
 
 use crate::{
     cluster,
-    exit::Usage,
     settings::{ClusterSettings, Settings},
     token,
     wrong_store::{self, Creation},

@@ -1,17 +1,21 @@
 //! `dacapo search`: every possible order of a few events and faults (bounded model checking).
 
+use dacapo_campaign::running::planted_bug;
 use dacapo_core::planted::Planted;
-use dacapo_sim::search::{Budget, Finding, Reach, Scope, SearchEnd, Standing, reach, search};
+use dacapo_picture::words::{count, grouped};
+use dacapo_selftest::search::{Budget, Finding, Reach, Scope, SearchEnd, Standing, reach, search};
+use dacapo_terminal::{
+    Terminal, bad,
+    exit::{Exit, Usage},
+    faint, good,
+    interrupt::Interrupt,
+    span,
+    stopwatch::Stopwatch,
+    strong,
+};
 use serde_json::json;
 
-use crate::{
-    arguments::SearchArguments,
-    exit::{Exit, Usage},
-    interrupt::Interrupt,
-    sim_command::planted_bug,
-    stopwatch::Stopwatch,
-    terminal::{Terminal, bad, count, faint, good, grouped, span, strong},
-};
+use crate::arguments::SearchArguments;
 
 /// Printed below the options of `--help`.
 pub(crate) const HELP: &str = "\
@@ -181,7 +185,7 @@ fn to_json(ended: &SearchEnd, standing: &Standing, seconds: f64, exit: Exit) -> 
         "violation": finding.map(|finding| &finding.violation),
         "shortest": finding.map(|finding| finding.shortest),
         "path": finding.map(|finding| {
-            let step = |it: &dacapo_sim::search::PathStep| json!({ "step": it.sentence, "then": it.then });
+            let step = |it: &dacapo_selftest::search::PathStep| json!({ "step": it.sentence, "then": it.then });
             finding.told.iter().map(step).collect::<Vec<_>>()
         }),
         "steps": finding.map(|finding| finding.path.len()),

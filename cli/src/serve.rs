@@ -8,15 +8,18 @@ use dacapo_backends::{
     },
     tls::{Certificate, TlsListener},
 };
+use dacapo_terminal::{
+    Terminal,
+    exit::{Exit, StoreGone, Usage},
+    interrupt::{Interrupt, Signals},
+    strong,
+};
 use serde::Serialize;
 
 use crate::{
     arguments::ServeArguments,
-    exit::{Exit, StoreGone, Usage},
-    interrupt::{Interrupt, Signals},
     logging, production, served_stores,
     settings::{self, Settings},
-    terminal::{Terminal, strong},
     wrong_store,
 };
 

@@ -20,16 +20,16 @@ use dacapo_service::{
     InstanceConfig, Machine, Service as _, ServiceRunner,
     lua::{LuaLimits, LuaMachine, LuaService, LuaSettings, Meaning, Script, ScriptError, StateAt},
 };
+use dacapo_terminal::{
+    Terminal,
+    exit::{Exit, Usage},
+    interrupt::Interrupt,
+    strong,
+};
 use serde::Serialize;
 use tokio::{sync::oneshot, time::sleep};
 
-use crate::{
-    arguments::ServiceArguments,
-    exit::{Exit, Usage},
-    interrupt::Interrupt,
-    logging, production,
-    terminal::{Terminal, strong},
-};
+use crate::{arguments::ServiceArguments, logging, production};
 
 /// How often the script is checked for changes.
 const SCRIPT_POLL_INTERVAL: Duration = Duration::from_millis(500);

@@ -5,8 +5,7 @@ use std::path::Path;
 use clap::error::{ContextKind, ContextValue};
 use dacapo_backends::location;
 use dacapo_core::store::StoreError;
-
-use crate::exit::Usage;
+use dacapo_terminal::exit::Usage;
 
 /// Converts a store's error for a verb. A wrong store is a usage error, and an IO error omits how a bus would recover.
 pub(crate) fn cli_error(error: StoreError) -> anyhow::Error {

@@ -4,6 +4,10 @@ use clap::Args;
 use dacapo_core::{EventType, WallTime, access::Glob, calendar::rfc3339_micros, moment::Moment, streams::Retirement};
 use dacapo_picture::calendar;
 use dacapo_service::Method;
+use dacapo_terminal::{
+    Terminal,
+    exit::{Exit, Usage},
+};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
@@ -13,9 +17,7 @@ use crate::{
         timers::{AffectedTimers, TimerArguments, Types},
     },
     client::ClientArguments,
-    exit::{Exit, Usage},
     production,
-    terminal::Terminal,
 };
 
 /// `readers`
@@ -25,7 +27,7 @@ pub(crate) struct ReadersArguments {
     #[arg(value_parser = |text: &str| Glob::new(text))]
     types: Glob,
     /// The address of the bus, or several with commas; `DACAPO_BUS` sets the default
-    #[arg(long, value_name = "URL", default_value_t = crate::client::default_bus("http"))]
+    #[arg(long, value_name = "URL", default_value_t = dacapo_terminal::arguments::default_bus("http"))]
     bus: String,
     #[command(flatten)]
     client: ClientArguments,

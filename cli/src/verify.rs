@@ -8,13 +8,10 @@ use dacapo_backends::{
     sqlite::{self, ChainHead},
 };
 use dacapo_core::store::StoreError;
+use dacapo_terminal::{Terminal, bad, exit::Exit, good, strong};
 use serde::Serialize;
 
-use crate::{
-    exit::Exit,
-    store,
-    terminal::{Terminal, bad, good, strong},
-};
+use crate::store;
 
 /// Printed below the options of `--help`.
 pub(crate) const HELP: &str = "\

@@ -8,11 +8,9 @@
 use std::{fs, path::Path};
 
 use dacapo_backends::{location, unfinished::UnfinishedRestore};
+use dacapo_terminal::exit::{StoreGone, Usage};
 
-use crate::{
-    exit::{StoreGone, Usage},
-    served_stores,
-};
+use crate::served_stores;
 
 /// Whether a bus may create its store.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -135,7 +135,7 @@ impl Attributes {
     /// # Errors
     /// When the name or the value is not valid, or the attributes would be too large.
     pub fn with(self, name: &str, value: &str) -> Result<Self, AttributeError> {
-        let mut all = self.0.map(Arc::unwrap_or_clone).unwrap_or_default();
+        let mut all = self.0.map_or_default(Arc::unwrap_or_clone);
         all.insert(name.to_owned(), value.to_owned());
         Self::of(all)
     }

@@ -24,7 +24,7 @@ pub const SCRIPT_COUNTED: &str = "ScriptCounted";
 pub const SCRIPT_WROTE: &str = "ScriptWrote";
 
 /// The type of the event by which an administrator lets a service skip an event that it cannot read.
-pub const UNREADABLE_SKIPPED: &str = "$UnreadableSkipped";
+pub(crate) const UNREADABLE_SKIPPED: &str = "$UnreadableSkipped";
 
 /// An event of these types on a service's key says that the event at its `position` no longer blocks that service.
 pub const SKIPS: [&str; 2] = ["$Skipped", UNREADABLE_SKIPPED];

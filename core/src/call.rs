@@ -82,7 +82,7 @@ impl Hold {
 
 /// A call of this age raises an alert if it has no key lifetime, since many providers forget a key after a day.
 #[doc(hidden)]
-pub const AGE_TO_WARN: Duration = Duration::from_secs(20 * 3_600);
+pub const AGE_TO_WARN: Duration = Duration::from_hours(20);
 
 /// Says that an external service has no key lifetime, and which line to add.
 #[doc(hidden)]

@@ -72,7 +72,7 @@ impl FoldRecord {
     }
 
     /// The record in the response to that query.
-    pub fn in_page(page: &Page) -> Self {
+    pub(crate) fn in_page(page: &Page) -> Self {
         let Page::Key { events, .. } = page else { return Self::default() };
         events.first().and_then(|event| event.data.to().ok()).unwrap_or_default()
     }

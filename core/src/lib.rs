@@ -1,5 +1,7 @@
 //! The bus of Dacapo as a state machine, and the types that every other crate shares: names, events, frames, limits.
 //!
+//! This crate is internal to Dacapo. Its items change in any release, but for those that `dacapo-service`, `dacapo-sim` and `dacapo-backends` export or name.
+//!
 //! ```
 //! use dacapo_core::{EventId, EventType, Key, NewEvent, Position, Source, Version, WallTime};
 //!

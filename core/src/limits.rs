@@ -57,38 +57,38 @@ pub const PAGE_BYTES_MAX: usize = 2 << 20;
 pub const TOKENS_MAX: usize = 10_000;
 
 /// Declarations of personal fields in a log: all go to each instance in one frame.
-pub const PERSONAL_RULES_MAX: usize = 256;
+pub(crate) const PERSONAL_RULES_MAX: usize = 256;
 
 /// Bytes of one such declaration, for the same reason.
-pub const PERSONAL_RULE_BYTES_MAX: usize = 8 << 10;
+pub(crate) const PERSONAL_RULE_BYTES_MAX: usize = 8 << 10;
 
 /// Fields of one declaration.
-pub const PERSONAL_FIELDS_MAX: usize = 32;
+pub(crate) const PERSONAL_FIELDS_MAX: usize = 32;
 
 /// Bytes of a personal field's name, which is stored with each of its events.
-pub const PERSONAL_FIELD_BYTES_MAX: usize = 100;
+pub(crate) const PERSONAL_FIELD_BYTES_MAX: usize = 100;
 
 /// Persons whom one event names: all are stored with each of its personal fields.
-pub const PERSONS_OF_EVENT_MAX: usize = 1_000;
+pub(crate) const PERSONS_OF_EVENT_MAX: usize = 1_000;
 
 /// Persons that are forgotten in one commit: one event names them all.
-pub const PERSONS_AT_ONCE_MAX: usize = 1_000;
+pub(crate) const PERSONS_AT_ONCE_MAX: usize = 1_000;
 
 /// Keys that a forgetting names. With more, instances fold all keys again.
 #[doc(hidden)]
 pub const FORGETTING_KEYS_MAX: usize = 1_000;
 
 /// Persons that were ever forgotten: a bus has their keys in memory, and reads them when it starts.
-pub const FORGOTTEN_PERSONS_MAX: usize = 1_000_000;
+pub(crate) const FORGOTTEN_PERSONS_MAX: usize = 1_000_000;
 
 /// Values that one search for personal values compares with every event.
-pub const VALUES_SEARCHED_MAX: usize = 10_000;
+pub(crate) const VALUES_SEARCHED_MAX: usize = 10_000;
 
 /// Locations that such a search lists; further ones are only counted.
-pub const PLACES_NAMED_MAX: usize = 1_000;
+pub(crate) const PLACES_NAMED_MAX: usize = 1_000;
 
 /// Pairs of a reader and a type whose last read is remembered: with the longest names they fit into one event.
-pub const READINGS_MAX: usize = 1_000;
+pub(crate) const READINGS_MAX: usize = 1_000;
 
 /// Patterns of types that are retired: each event that is read is compared with all of them.
 pub const RETIREMENTS_MAX: usize = 256;
@@ -103,7 +103,7 @@ pub(crate) const TIMERS_AT_ONCE_MAX: usize = 256;
 pub(crate) const PUBLISHES_RESERVE_DIVISOR: usize = 16;
 
 /// The longest pause of a delivery. After it the event comes again, and its instance may pause it anew.
-pub const PAUSE_MAX: Duration = Duration::from_secs(24 * 60 * 60);
+pub const PAUSE_MAX: Duration = Duration::from_hours(24);
 
 /// Characters of a pause's reason that the bus keeps, for each paused lane.
 pub(crate) const PAUSE_REASON_CHARS_MAX: usize = 200;

@@ -3,15 +3,15 @@
 
 /// The last recorded value of each of `N` sizes.
 #[derive(Debug, Clone)]
-pub struct SizesTold<const N: usize>([u64; N]);
+pub struct RecordedSizes<const N: usize>([u64; N]);
 
-impl<const N: usize> Default for SizesTold<N> {
+impl<const N: usize> Default for RecordedSizes<N> {
     fn default() -> Self {
         Self([0; N])
     }
 }
 
-impl<const N: usize> SizesTold<N> {
+impl<const N: usize> RecordedSizes<N> {
     /// Whether to record the size with this index: it has doubled since it was last recorded, or it exceeds its limit.
     pub fn is_news(&mut self, index: usize, size: u64, limit: u64) -> bool {
         let reported = &mut self.0[index];
@@ -29,7 +29,7 @@ mod tests {
 
     #[test]
     fn a_size_is_told_when_it_has_doubled_and_whenever_it_is_beyond_its_limit() {
-        let mut reported = SizesTold::<1>::default();
+        let mut reported = RecordedSizes::<1>::default();
         let sizes = [0, 1, 1, 2, 3, 4, 3, 2, 7, 9, 8, 9, 20, 10];
         let news: Vec<u64> = sizes.into_iter().filter(|size| reported.is_news(0, *size, 8)).collect();
         assert_eq!(news, [1, 2, 4, 9, 9, 20, 10]);

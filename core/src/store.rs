@@ -221,7 +221,7 @@ impl KeyHead {
     }
 
     /// The last version among these types (sorted); 0 if there is none.
-    pub fn last_of(&self, types: &[Taken]) -> Version {
+    pub(crate) fn last_of(&self, types: &[Taken]) -> Version {
         let taken = |event_type: &EventType| Taken::find(types, event_type).is_some();
         self.by_type
             .iter()

@@ -7,11 +7,11 @@ use crate::{
     store::{EVERY_TYPE, Taken},
 };
 
-/// Among the types of a service or an instance, this stands for each of [`ALL`] that is not listed.
+/// Among the types of a service or an instance, this stands for each of `ALL` that is not listed.
 pub const EVERY: &str = "$$*";
 
 /// The system types of this release, sorted.
-pub const ALL: &[&str] = &[
+pub(crate) const ALL: &[&str] = &[
     "$AttemptsNoted",
     "$CallUnknown",
     "$CallsUntried",

@@ -23,7 +23,6 @@ const ANSWERED: Promise = Promise {
 };
 
 /// The external service that an event asks to call, and the request with its idempotency key.
-#[doc(hidden)]
 pub fn requested_by(event: &Event) -> Option<(String, CallRequest)> {
     event.event_type.as_str().strip_prefix(CALL_REQUESTED)?;
     let data: Value = event.data.to().ok()?;

@@ -79,16 +79,16 @@ pub struct Connection {
 
 /// A publish that waits for its receipts.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Asked {
+pub(crate) struct Asked {
     /// When it came.
-    pub at: Moment,
+    pub(crate) at: Moment,
     /// The ids of its events, in order.
-    pub ids: Vec<EventId>,
+    pub(crate) ids: Vec<EventId>,
 }
 
 /// All connections of all buses, by node and number. A bus that starts again begins with none.
 #[derive(Debug, Clone, Default)]
-pub struct Connections {
+pub(crate) struct Connections {
     by_node: BTreeMap<NodeName, BTreeMap<u64, Connection>>,
     /// The publish that the last record answers, if it is a `receipts`.
     answered: Option<Asked>,
@@ -96,17 +96,17 @@ pub struct Connections {
 
 impl Connections {
     /// The connection of this number at the bus of this name.
-    pub fn get(&self, bus: &NodeName, connection: u64) -> Option<&Connection> {
+    pub(crate) fn get(&self, bus: &NodeName, connection: u64) -> Option<&Connection> {
         self.by_node.get(bus)?.get(&connection)
     }
 
     /// Who is at the other end of it, if that is an instance.
-    pub fn introduced(&self, bus: &NodeName, connection: u64) -> Option<&Introduced> {
+    pub(crate) fn introduced(&self, bus: &NodeName, connection: u64) -> Option<&Introduced> {
         self.get(bus, connection)?.introduced.as_ref()
     }
 
     /// The publish that the last record answers, if that is a `receipts` whose publish was seen.
-    pub fn answered(&self) -> Option<&Asked> {
+    pub(crate) fn answered(&self) -> Option<&Asked> {
         self.answered.as_ref()
     }
 

@@ -30,7 +30,6 @@ const READ_MODELS: Promise = Promise {
 };
 
 /// The promise of read models in Rust. It must come before that of timers, which blames every error on a timer.
-#[doc(hidden)]
 pub fn of_read_models() -> Box<dyn Property> {
     Box::new(HandlerCheck { promise: &READ_MODELS, check: Check::Errors, checks: 0 })
 }

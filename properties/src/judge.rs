@@ -83,7 +83,6 @@ impl Judge {
     }
 
     /// The judge of a run that trusts the bus: only those of its promises that the code of a service can break.
-    #[doc(hidden)]
     pub fn of_services(limits: &Limits, scenario: Vec<Box<dyn Property>>) -> Self {
         let mut observers = bus_observers(limits);
         observers.retain(|observer| SERVICE_PROMISES.iter().any(|promise| promise.name == observer.promise().name));
@@ -96,7 +95,6 @@ impl Judge {
     }
 
     /// For programs on a bus: [the promises that can be seen](of_programs::PROMISES) without looking into them.
-    #[doc(hidden)]
     pub fn of_programs(limits: &Limits, scenario: Vec<Box<dyn Property>>) -> Self {
         Self::from_parts(of_programs::observers(limits), scenario)
     }
@@ -128,42 +126,36 @@ impl Judge {
     }
 
     /// Also demands [one key for each intent](crate::one_key_per_intent), if services make calls.
-    #[doc(hidden)]
     #[must_use]
     pub fn judging_keys(self, has_calls: bool) -> Self {
         self.with_observer_if::<OneKeyPerIntent>(has_calls)
     }
 
     /// Also judges [a following backup](crate::follower_holds_a_commit), if the run has one.
-    #[doc(hidden)]
     #[must_use]
     pub fn judging_follower(self, has_follower: bool) -> Self {
         self.with_observer_if::<crate::follower_holds_a_commit::FollowerHoldsACommit>(has_follower)
     }
 
     /// Also judges [the pauses of services](crate::pause_is_obeyed), if the run has any.
-    #[doc(hidden)]
     #[must_use]
     pub fn judging_pauses(self, has_pauses: bool) -> Self {
         self.with_observer_if::<crate::pause_is_obeyed::PauseIsObeyed>(has_pauses)
     }
 
     /// Also judges [what a bus says of untried calls](crate::untried_calls), if it records them.
-    #[doc(hidden)]
     #[must_use]
     pub fn judging_untried_calls(self, are_recorded: bool) -> Self {
         self.with_observer_if::<crate::untried_calls::UntriedCallsAreKnown>(are_recorded)
     }
 
     /// Also judges [forgettings](crate::forgetting_is_obeyed), if the run has any.
-    #[doc(hidden)]
     #[must_use]
     pub fn judging_forgettings(self, has_forgettings: bool) -> Self {
         self.with_observer_if::<crate::forgetting_is_obeyed::ForgettingIsObeyed>(has_forgettings)
     }
 
     /// Also judges [the expiry of requests](crate::requests_expire), if they expire in the run.
-    #[doc(hidden)]
     #[must_use]
     pub fn judging_expiry(self, retention: Option<dacapo_core::personal::Retention>) -> Self {
         self.with_observer(retention.map(crate::requests_expire::RequestsExpire::new))
@@ -182,7 +174,7 @@ impl Judge {
     }
 
     /// Checks the next record. The first violation is returned here once, and afterwards only by
-    /// [`violation`](Self::violation) and [`finish`](Self::finish).
+    /// [`finish`](Self::finish).
     pub fn observe(&mut self, record: &Record) -> Verdict {
         if self.violation.is_some() {
             return Ok(());
@@ -215,7 +207,8 @@ impl Judge {
     }
 
     /// The first violation.
-    pub fn violation(&self) -> Option<&Violation> {
+    #[cfg(test)]
+    pub(crate) fn violation(&self) -> Option<&Violation> {
         self.violation.as_deref()
     }
 
@@ -242,7 +235,6 @@ impl Judge {
     }
 
     /// What the scenario's properties have read.
-    #[doc(hidden)]
     pub fn reading(&self) -> Reading {
         let mut all = Reading::default();
         for reading in self.properties.iter().filter_map(|property| property.reading()) {
@@ -332,22 +324,6 @@ mod tests {
         let summary = judge.summary();
         assert_eq!(summary.len(), crate::PROMISES.len());
         assert!(summary.iter().any(|judged| judged.name == "shown_is_durable" && judged.checks > 0));
-    }
-
-    #[test]
-    fn properties_that_stand_alone_judge_as_the_judge_does() {
-        let mut run = one_handled_event();
-        run.commit_completion(completion("accounts", 1, "acc-1", 1), []);
-        let mut properties = crate::bus_properties(&Limits::default());
-        let mut alone = Vec::new();
-        for record in run.records() {
-            alone.extend(properties.iter_mut().filter_map(|property| property.observe(record).err()));
-        }
-        let mut judge = Judge::new(&Limits::default(), vec![]);
-        let judged: Vec<_> = run.records().iter().filter_map(|record| judge.observe(record).err()).collect();
-        assert_eq!(alone, judged);
-        assert_eq!(judged.len(), 1, "{judged:?}");
-        assert_eq!(judged[0].property, "completes_once");
     }
 
     #[test]

@@ -133,12 +133,10 @@ kinds! {
 }
 
 impl Kinds {
-    /// No record.
-    pub const NONE: Self = Self(0);
     /// Every record, also of kinds that are yet to come.
     pub const ALL: Self = Self(u64::MAX);
     /// Any frame that a bus has received.
-    pub const HEARD: Self = Self::HELLO
+    pub(crate) const HEARD: Self = Self::HELLO
         .and(Self::PUBLISH)
         .and(Self::COMPLETE)
         .and(Self::NACK)
@@ -148,7 +146,7 @@ impl Kinds {
         .and(Self::BYE)
         .and(Self::HEARD_OTHER);
     /// Any frame that a bus has sent.
-    pub const SAID: Self = Self::WELCOME
+    pub(crate) const SAID: Self = Self::WELCOME
         .and(Self::RECEIPTS)
         .and(Self::DELIVER)
         .and(Self::COMPLETED)

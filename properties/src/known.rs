@@ -38,7 +38,7 @@ impl Known {
 
     /// The log as a node other than a bus knows it. After a backup has replaced the store, that is the previous log, until a
     /// bus has welcomed the node again.
-    pub fn log_of(&self, node: &NodeName) -> &Log {
+    pub(crate) fn log_of(&self, node: &NodeName) -> &Log {
         self.logs.known_by(node)
     }
 
@@ -53,13 +53,12 @@ impl Known {
     }
 
     /// Whether the database of a cluster has lost writes. What services promise is not judged after that.
-    #[doc(hidden)]
     pub fn has_lost_writes(&self) -> bool {
         self.leaders.has_lost_writes()
     }
 
     /// The connections.
-    pub fn connections(&self) -> &Connections {
+    pub(crate) fn connections(&self) -> &Connections {
         &self.connections
     }
 

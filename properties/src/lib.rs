@@ -1,7 +1,6 @@
 //! The parts of a simulated run, and the properties that must hold in it.
 //!
-//! For those who write a [`Property`] that looks at single records of a run, or a [`Scenario`] for the `dacapo`
-//! command. A test of your own services begins with `dacapo_sim::Simulation`, and needs nothing of this crate.
+//! This crate is internal to Dacapo. Its items change in any release, but for those that `dacapo-sim` exports.
 //!
 //! A [`Scenario`] supplies services, a workload and properties. A [`Property`] observes the records of a run as they
 //! pass, and shares no code with what it judges: it sees only the log and the trace. The [`Judge`] checks one run against
@@ -9,6 +8,8 @@
 //!
 //! The feature `testing`, on by default, adds what only tests need: a reference model of the bus (`model`), and the
 //! conformance suite that every store must pass (`conformance`).
+
+#![allow(missing_docs, reason = "it is internal, and a comment that repeats a name helps nobody")]
 
 pub mod always;
 pub mod calls;
@@ -19,7 +20,6 @@ pub mod connections;
 mod cursors;
 pub mod eventually;
 pub mod follower_holds_a_commit;
-#[doc(hidden)]
 pub mod forgetting_is_obeyed;
 pub mod handlers;
 pub mod handlers_succeed;
@@ -32,7 +32,6 @@ mod members;
 #[cfg(feature = "testing")]
 pub mod model;
 pub mod observer;
-#[doc(hidden)]
 pub mod of_programs;
 pub mod one_key_per_intent;
 mod operation;
@@ -47,13 +46,12 @@ pub mod sometimes;
 mod streams;
 #[cfg(test)]
 mod testing;
-#[doc(hidden)]
 pub mod untried_calls;
 
 pub use judge::{Judge, Judged};
 pub use kinds::Kinds;
 pub use known::Known;
-pub use observer::{Observer, PROMISES, bus_observers, bus_properties};
+pub use observer::{Observer, PROMISES, bus_observers};
 pub use property::{Moment, Promise, Property, Verdict, Violation};
 pub use scenario::{Operation, Scenario, ServiceSpec};
 pub use sometimes::{SITUATIONS, Situation};

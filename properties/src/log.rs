@@ -89,7 +89,7 @@ impl ServiceLog {
     }
 
     /// When its types last changed after its registration.
-    pub fn types_changed(&self) -> Option<Moment> {
+    pub(crate) fn types_changed(&self) -> Option<Moment> {
         self.types_changed
     }
 
@@ -110,12 +110,12 @@ impl ServiceLog {
     }
 
     /// Everything that it takes up to here has ended, or is in a lane behind.
-    pub fn frontier(&self) -> Position {
+    pub(crate) fn frontier(&self) -> Position {
         self.frontier
     }
 
     /// The list of lanes behind, by key.
-    pub fn lanes_behind(&self) -> impl Iterator<Item = &LaneRecord> {
+    pub(crate) fn lanes_behind(&self) -> impl Iterator<Item = &LaneRecord> {
         self.behind.values().map(|behind| &behind.record)
     }
 
@@ -125,7 +125,7 @@ impl ServiceLog {
     }
 
     /// The last delivery of an event that has not ended.
-    pub fn delivery(&self, position: Position) -> Option<&Delivery> {
+    pub(crate) fn delivery(&self, position: Position) -> Option<&Delivery> {
         self.delivered.get(&position)
     }
 
@@ -196,7 +196,7 @@ impl Log {
     }
 
     /// When the last commit became durable.
-    pub fn last_commit(&self) -> Option<Moment> {
+    pub(crate) fn last_commit(&self) -> Option<Moment> {
         self.last_commit
     }
 
@@ -226,12 +226,12 @@ impl Log {
     }
 
     /// The positions of a key's events, in order of version, from version 1.
-    pub fn positions_of(&self, key: &Key) -> &[Position] {
+    pub(crate) fn positions_of(&self, key: &Key) -> &[Position] {
         self.keys.get(key).map_or(&[], Vec::as_slice)
     }
 
     /// The event of a key with this version.
-    pub fn version_of(&self, key: &Key, version: Version) -> Option<&Entry> {
+    pub(crate) fn version_of(&self, key: &Key, version: Version) -> Option<&Entry> {
         let index = usize::try_from(version.0.checked_sub(1)?).ok()?;
         self.at(*self.positions_of(key).get(index)?)
     }

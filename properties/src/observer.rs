@@ -1,9 +1,6 @@
 //! How the bus's promises are judged: each is an [`Observer`], and all of them share one [`Known`].
 //!
-//! A [`Property`] works alone, while an observer uses facts that are collected once for all. [`bus_properties`] wraps
-//! observers as properties. The [`Judge`](crate::Judge) runs them directly, and without a lock.
-
-use std::sync::{Arc, Mutex, PoisonError};
+//! A [`Property`](crate::Property) works alone, while an observer uses facts that the [`Judge`](crate::Judge) collects once for all.
 
 use dacapo_core::{Limits, Timestamp, digest::StableHasher, trace::Record};
 
@@ -11,7 +8,7 @@ use crate::{
     always, eventually,
     kinds::Kinds,
     known::Known,
-    property::{Promise, Property, Verdict},
+    property::{Promise, Verdict},
 };
 
 /// Clones a boxed observer, for searches that branch. Every observer that is `Clone` has it.
@@ -107,53 +104,6 @@ pub fn bus_observers(limits: &Limits) -> Vec<Box<dyn Observer>> {
         Box::new(eventually::EverythingIsDone::default()),
         Box::new(eventually::EveryRequestIsAnswered::default()),
     ]
-}
-
-/// The promises of the bus as properties that share what they know.
-pub fn bus_properties(limits: &Limits) -> Vec<Box<dyn Property>> {
-    let known = Arc::new(Mutex::new(Known::default()));
-    bus_observers(limits)
-        .into_iter()
-        .map(|observer| Box::new(ObserverAsProperty { known: Arc::clone(&known), observer }) as Box<dyn Property>)
-        .collect()
-}
-
-struct ObserverAsProperty {
-    known: Arc<Mutex<Known>>,
-    observer: Box<dyn Observer>,
-}
-
-impl Property for ObserverAsProperty {
-    fn name(&self) -> &'static str {
-        self.observer.promise().name
-    }
-
-    fn sentence(&self) -> &'static str {
-        self.observer.promise().sentence
-    }
-
-    fn source(&self) -> &'static str {
-        self.observer.promise().source
-    }
-
-    fn observe(&mut self, record: &Record) -> Verdict {
-        let mut known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
-        known.observe(record);
-        self.observer.observe(&known, record)
-    }
-
-    fn finish(&mut self) -> Verdict {
-        let known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
-        self.observer.finish(&known)
-    }
-
-    fn checks(&self) -> u64 {
-        self.observer.checks()
-    }
-
-    fn sometimes(&self) -> Vec<(&'static str, u64)> {
-        self.observer.sometimes()
-    }
 }
 
 #[cfg(test)]

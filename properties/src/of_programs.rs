@@ -1,9 +1,7 @@
 //! The promises that are judged when services are unmodified programs. The bus's log and its frames are visible then, but
 //! of an instance's inside only what it reports.
 
-#[doc(hidden)]
 pub mod folds;
-#[doc(hidden)]
 pub mod ticks;
 
 use dacapo_core::{Limits, Timestamp};

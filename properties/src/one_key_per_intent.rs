@@ -54,7 +54,6 @@ const PLACE: &str = "dacapoplace";
 type Lineage = u64;
 
 /// Why the default key of a call may not be what its author expects, although the promise holds.
-#[doc(hidden)]
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Risk {
@@ -115,7 +114,6 @@ struct OutsideView {
 }
 
 /// Judges [`PROMISE`]. It also remembers the events of logs that were replaced.
-#[doc(hidden)]
 #[derive(Debug, Clone, Default)]
 pub struct OneKeyPerIntent {
     events: BTreeMap<EventId, EventFacts>,

@@ -25,7 +25,6 @@ pub const PROMISE: Promise = Promise {
 };
 
 /// The service that an event pauses or resumes, and whether it is paused then.
-#[doc(hidden)]
 pub fn change_by(event: &Event) -> Option<(ServiceName, bool)> {
     let is_paused = match event.event_type.as_str() {
         "$Paused" => true,

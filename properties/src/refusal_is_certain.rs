@@ -23,14 +23,13 @@ use crate::{
 };
 
 /// What is promised.
-pub const PROMISE: Promise = Promise {
+pub(crate) const PROMISE: Promise = Promise {
     name: "refusal_is_certain",
     sentence: "no handler is told of a certain failure for a call that took effect",
     source: "ARCHITECTURE.md, promise 29",
 };
 
-/// Judges [`PROMISE`].
-#[doc(hidden)]
+/// Judges `PROMISE`.
 #[derive(Debug, Default)]
 pub struct RefusalIsCertain {
     seen_through: Position,

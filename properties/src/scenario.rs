@@ -50,7 +50,6 @@ impl ServiceSpec {
 }
 
 /// The mock of an external service in one run.
-#[doc(hidden)]
 pub type Mock = Box<dyn FnMut(&CallRequest) -> MockResponse + Send>;
 
 /// A source of randomness for workloads.
@@ -75,7 +74,6 @@ impl dyn Draw + '_ {
 }
 
 /// The operations of a run, and their actions.
-#[doc(hidden)]
 #[derive(Debug, Clone, Default)]
 #[non_exhaustive]
 pub struct DrawnWorkload {
@@ -109,7 +107,6 @@ pub trait Scenario: Send + Sync {
         Vec::new()
     }
     /// The mock of an external service, in its state at the beginning of a run.
-    #[doc(hidden)]
     fn mock(&self, _outside: &ServiceName) -> Option<Mock> {
         None
     }
@@ -137,7 +134,6 @@ pub trait Scenario: Send + Sync {
     }
 
     /// Personal fields that its services do not declare. The administrator does, in a run with a forgetting.
-    #[doc(hidden)]
     fn personal_fields(&self) -> Vec<dacapo_core::personal::Rule> {
         Vec::new()
     }
@@ -146,7 +142,7 @@ pub trait Scenario: Send + Sync {
     fn situations(&self) -> Vec<&'static str> {
         Vec::new()
     }
-    /// Faults that every plan has besides those that are drawn, as `dacapo_harness::simulation::planned::read` reads them.
+    /// Faults that every plan has besides those that are drawn, as `dacapo_harness::plans::plan::planned::read` reads them.
     fn planned(&self) -> Vec<serde_json::Value> {
         Vec::new()
     }
@@ -164,33 +160,29 @@ pub trait Scenario: Send + Sync {
         Vec::new()
     }
     /// The path of each action, if its workload is a list of them.
-    #[doc(hidden)]
     fn action_paths(&self) -> Vec<String> {
         Vec::new()
     }
     /// Those of its programs that are clients: they bring the operations, and end when those are done.
-    #[doc(hidden)]
     fn clients(&self) -> Vec<ServiceName> {
         Vec::new()
     }
     /// Those of its programs that no drawn fault names.
-    #[doc(hidden)]
     fn spared(&self) -> Vec<ServiceName> {
         Vec::new()
     }
     /// Whether its hosts are programs, with a real bus among them.
-    #[doc(hidden)]
     fn has_programs_on_bus(&self) -> bool {
         false
     }
     /// An event in the words of the domain, such as `ada paid ben 30.50`, for the story of a failure. `together` are the
     /// events that were decided with it.
-    fn tell(&self, event: &Event, together: &[&Event]) -> Option<String> {
+    fn event_words(&self, event: &Event, together: &[&Event]) -> Option<String> {
         let _ = (event, together);
         None
     }
     /// Describes the state that these events give their key, such as `ada had 17.00`. They are all its events, oldest first.
-    fn tell_state(&self, key: &Key, events: &[&Event]) -> Option<String> {
+    fn state_words(&self, key: &Key, events: &[&Event]) -> Option<String> {
         let _ = (key, events);
         None
     }
@@ -199,7 +191,6 @@ pub trait Scenario: Send + Sync {
         Declarations::default()
     }
     /// A factory for each of its properties that sees responses, and that may be run on a hypothetical run.
-    #[doc(hidden)]
     fn judges_of_responses(&self) -> Vec<Box<dyn Fn() -> Box<dyn Property> + '_>> {
         Vec::new()
     }

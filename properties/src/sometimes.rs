@@ -66,11 +66,11 @@ mod tests {
     use dacapo_core::Limits;
 
     use super::SITUATIONS;
-    use crate::observer::bus_properties;
+    use crate::observer::bus_observers;
 
     #[test]
     fn every_situation_is_counted_by_exactly_one_property() {
-        let properties = bus_properties(&Limits::default());
+        let properties = bus_observers(&Limits::default());
         let counted: Vec<&str> =
             properties.iter().flat_map(|property| property.sometimes()).map(|(name, _)| name).collect();
         let named: BTreeSet<&str> = SITUATIONS.iter().map(|situation| situation.name).collect();

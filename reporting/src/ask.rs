@@ -29,7 +29,7 @@ impl Ask {
     }
 
     /// All values of a parameter.
-    pub fn all<'a>(&'a self, name: &'a str) -> impl Iterator<Item = &'a str> {
+    pub(crate) fn all<'a>(&'a self, name: &'a str) -> impl Iterator<Item = &'a str> {
         self.parameters
             .iter()
             .filter(move |(own, value)| own == name && !value.is_empty())

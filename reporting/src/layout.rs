@@ -31,17 +31,17 @@ pub struct Place {
 
 /// The positions of all nodes, and the size of the picture.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Layout {
+pub(crate) struct Layout {
     /// The position of each node, by its index.
-    pub places: Vec<Place>,
+    pub(crate) places: Vec<Place>,
     /// The picture's width.
-    pub width: i32,
+    pub(crate) width: i32,
     /// The picture's height.
-    pub height: i32,
+    pub(crate) height: i32,
 }
 
 /// Lays out nodes of these sizes. Edges lead downwards; those that close a cycle lead back up.
-pub fn layers(sizes: &[(u32, u32)], edges: &[(usize, usize)]) -> Layout {
+pub(crate) fn layers(sizes: &[(u32, u32)], edges: &[(usize, usize)]) -> Layout {
     let mut layout = Layout { places: vec![Place::default(); sizes.len()], ..Layout::default() };
     let (mut left, mut top, mut row_height) = (0, 0, 0);
     for part in components(sizes.len(), edges) {

@@ -37,7 +37,7 @@ use crate::{
 pub const LOOKED_AT_MAX: usize = 10_000;
 
 /// At most this many events of one correlation are shown at once. That is far more than a sensible request causes.
-pub const CORRELATION_EVENTS_MAX: usize = 20_000;
+pub(crate) const CORRELATION_EVENTS_MAX: usize = 20_000;
 
 /// Bytes of payloads after which a page reads no further events. A payload may have a megabyte.
 pub(crate) const PAYLOAD_BYTES_MAX: usize = 64 << 20;
@@ -133,7 +133,7 @@ pub struct Found {
 pub struct Correlation {
     /// In order of position.
     pub events: Vec<Arc<Event>>,
-    /// There are more than [`CORRELATION_EVENTS_MAX`], or their payloads are too large.
+    /// There are more than `CORRELATION_EVENTS_MAX`, or their payloads are too large.
     pub more: bool,
 }
 
@@ -205,7 +205,7 @@ impl Log {
     }
 
     /// The number of conflicts that the handling of each event met, by position. `None` without a trace.
-    pub fn conflicts(&self) -> Option<&BTreeMap<Position, u64>> {
+    pub(crate) fn conflicts(&self) -> Option<&BTreeMap<Position, u64>> {
         self.conflicts.as_ref()
     }
 
@@ -451,7 +451,7 @@ impl Log {
     }
 
     /// Returns a key's events after a position (before it, if `backwards`), and whether there are more.
-    pub fn on_key(
+    pub(crate) fn on_key(
         &mut self,
         key: &Key,
         at: Position,

@@ -18,7 +18,7 @@ use dacapo_picture::declared::{Declared, Flow};
 use crate::log::Log;
 
 /// One search reads about this many events at most.
-pub const EVENTS_MAX: usize = 3_000;
+pub(crate) const EVENTS_MAX: usize = 3_000;
 /// At most this many events of one account are read.
 const PER_ACCOUNT: usize = 500;
 /// At most this many effects of one cause are searched for the transfer.
@@ -26,7 +26,7 @@ pub(crate) const SIBLINGS_MAX: usize = 64;
 
 /// The direction in which money is traced.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Way {
+pub(crate) enum Way {
     /// Where it went.
     Forwards,
     /// Where it came from.
@@ -35,37 +35,37 @@ pub enum Way {
 
 /// Where to begin.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Start {
+pub(crate) struct Start {
     /// The account.
-    pub account: String,
+    pub(crate) account: String,
     /// Not before this position (forwards), or not after it (backwards).
-    pub at: Position,
+    pub(crate) at: Position,
     /// The amount to trace. `None` means everything.
-    pub amount: Option<u64>,
+    pub(crate) amount: Option<u64>,
 }
 
 /// A move of money.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Move {
+pub(crate) struct Move {
     /// The event that moved it.
-    pub event: Arc<Event>,
+    pub(crate) event: Arc<Event>,
     /// What moved.
-    pub flow: Flow,
+    pub(crate) flow: Flow,
     /// At most this much of it is the traced money. `None` if that is not known.
-    pub traced: Option<u64>,
+    pub(crate) traced: Option<u64>,
 }
 
 /// Where money went, or came from.
 #[derive(Debug, Clone, Default, PartialEq)]
-pub struct Trail {
+pub(crate) struct Trail {
     /// In order of position.
-    pub moves: Vec<Move>,
+    pub(crate) moves: Vec<Move>,
     /// The search reached a limit, so the trail may be incomplete.
-    pub gave_up: bool,
+    pub(crate) gave_up: bool,
 }
 
 /// Traces money from `start` in the given direction.
-pub fn follow(log: &mut Log, declared: &Declared, start: &Start, way: Way) -> Result<Trail, StoreError> {
+pub(crate) fn follow(log: &mut Log, declared: &Declared, start: &Start, way: Way) -> Result<Trail, StoreError> {
     let mut search = Search::new(log, declared, way);
     search.add_account(&start.account, start.at)?;
     search.traced.insert(start.account.clone(), start.amount.unwrap_or(u64::MAX));

@@ -112,31 +112,31 @@ pub struct Outcomes {
 
 impl Outcomes {
     /// Records how services handled an event.
-    pub fn put(&mut self, position: Position, handlings: Vec<Handling>) {
+    pub(crate) fn put(&mut self, position: Position, handlings: Vec<Handling>) {
         if !handlings.is_empty() {
             self.handlings.insert(position, handlings);
         }
     }
 
     /// How each service handled one event.
-    pub fn of(&self, position: Position) -> &[Handling] {
+    pub(crate) fn of(&self, position: Position) -> &[Handling] {
         self.handlings.get(&position).map_or(&[], Vec::as_slice)
     }
 
     /// Records how often the handling of an event met a conflict.
-    pub fn put_conflicts(&mut self, position: Position, times: u64) {
+    pub(crate) fn put_conflicts(&mut self, position: Position, times: u64) {
         if times > 0 {
             self.conflicts.insert(position, times);
         }
     }
 
     /// How often the handling of an event met a conflict, if a trace shows that.
-    pub fn conflicts(&self, position: Position) -> u64 {
+    pub(crate) fn conflicts(&self, position: Position) -> u64 {
         self.conflicts.get(&position).copied().unwrap_or(0)
     }
 
     /// Returns the outcomes of an event in the form that a filter needs.
-    pub fn for_filter(&self, position: Position) -> EventOutcomes {
+    pub(crate) fn for_filter(&self, position: Position) -> EventOutcomes {
         let handlings = self.of(position);
         EventOutcomes {
             services: handlings.iter().map(|handling| handling.service.to_string()).collect(),

@@ -197,7 +197,7 @@ fn rebase_links(root: &str, mut markup: String) -> String {
 fn to_response(reply: Reply) -> Response {
     let status = StatusCode::from_u16(reply.status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
     let mut response = (status, [(header::CONTENT_TYPE, reply.kind.media_type())], reply.body).into_response();
-    if let Some(location) = reply.location.and_then(|location| HeaderValue::from_str(&location).ok()) {
+    if let Some(location) = reply.location.and_then(|location| HeaderValue::from_bytes(location.as_bytes()).ok()) {
         response.headers_mut().insert(header::LOCATION, location);
     }
     if reply.kind.is_download() {

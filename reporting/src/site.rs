@@ -17,7 +17,7 @@ use dacapo_picture::{
     frame::{SCRIPT, STYLE, without_direction_marks},
     run::{self, Manifest, Run, RunError},
 };
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::{
     ask::Ask,
@@ -86,7 +86,7 @@ pub enum Kind {
 
 impl Kind {
     /// The value of the `Content-Type` header.
-    pub const fn media_type(self) -> &'static str {
+    pub(crate) const fn media_type(self) -> &'static str {
         match self {
             Self::Html | Self::File => "text/html; charset=utf-8",
             Self::Css => "text/css; charset=utf-8",
@@ -99,7 +99,7 @@ impl Kind {
     }
 
     /// Whether it is to be saved, not shown.
-    pub const fn is_download(self) -> bool {
+    pub(crate) const fn is_download(self) -> bool {
         matches!(self, Self::Svg | Self::Dot | Self::Json | Self::JsonLines | Self::File)
     }
 }
@@ -119,12 +119,12 @@ pub struct Reply {
 
 impl Reply {
     /// A page.
-    pub fn page(markup: Markup) -> Self {
+    pub(crate) fn page(markup: Html) -> Self {
         Self::of(Kind::Html, markup.into_string())
     }
 
     /// A response with any kind of body.
-    pub fn of(kind: Kind, body: String) -> Self {
+    pub(crate) fn of(kind: Kind, body: String) -> Self {
         Self { status: 200, kind, body, location: None }
     }
 
@@ -178,7 +178,7 @@ impl Site {
 
     /// Lets the site show the states of keys in these services.
     #[must_use]
-    pub fn with_services(self, services: Services) -> Self {
+    pub(crate) fn with_services(self, services: Services) -> Self {
         Self { services, ..self }
     }
 
@@ -266,7 +266,7 @@ impl Site {
     }
 
     fn context(&mut self) -> Result<PageContext<'_>, PageError> {
-        let name = self.shown.store.as_deref().map(dacapo_backends::location::shown).unwrap_or_default();
+        let name = self.shown.store.as_deref().map_or_default(dacapo_backends::location::shown);
         let log = self.log.as_mut().ok_or_else(|| PageError::Missing("no store is shown here".to_owned()))?;
         let mut context = PageContext::new(log, self.shown.declared.as_ref(), "", &name)?;
         context.has_runs = self.shown.runs.is_some();
@@ -346,7 +346,7 @@ impl Site {
         let outcomes = context.log.outcomes(&events, &context.standing)?;
         let rows =
             events.iter().map(|event| without_direction_marks(&event_table::row(&context, event, &outcomes, None)));
-        Ok(Live { rows: rows.map(Markup::into_string).collect(), reached })
+        Ok(Live { rows: rows.map(Html::into_string).collect(), reached })
     }
 }
 

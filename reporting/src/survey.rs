@@ -1,11 +1,11 @@
-//! Statistics over the newest events: totals, durations, pending events, slow correlations, flows between services.
+//! Statistics over the newest events: totals, durations, pending events, flows between services.
 //!
 //! Only a limited number of events is read, so that time and memory are bounded. The pages say how many.
 
 use std::{collections::BTreeMap, sync::Arc};
 
 use dacapo_backends::Standing;
-use dacapo_core::{CorrelationId, Event, Position, store::StoreError};
+use dacapo_core::{Event, Position, store::StoreError};
 
 use crate::{
     draw::map::Flows,
@@ -18,77 +18,60 @@ pub const WINDOW_EVENTS: usize = 5_000;
 
 /// How a service has handled the events of one type.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Handled {
+pub(crate) struct Handled {
     /// How often it was completed.
-    pub count: u64,
+    pub(crate) count: u64,
     /// From the event to its completion, in microseconds, sorted.
-    pub took_us: Vec<u64>,
+    pub(crate) took_us: Vec<u64>,
     /// Completions at a later attempt than the first.
-    pub redelivered: u64,
+    pub(crate) redelivered: u64,
     /// The largest attempt.
-    pub attempts_max: u32,
+    pub(crate) attempts_max: u32,
     /// How many were skipped.
-    pub skipped: u64,
+    pub(crate) skipped: u64,
     /// How many were taken, and have not ended.
-    pub pending: u64,
+    pub(crate) pending: u64,
     /// How many have parked their lanes.
-    pub parked: u64,
+    pub(crate) parked: u64,
     /// The number of events that the handler emitted, by type.
-    pub emitted: BTreeMap<String, u64>,
+    pub(crate) emitted: BTreeMap<String, u64>,
 }
 
 impl Handled {
     /// The duration that `permille` thousandths of the completions did not exceed.
-    pub fn quantile_us(&self, permille: usize) -> Option<u64> {
+    pub(crate) fn quantile_us(&self, permille: usize) -> Option<u64> {
         let last = self.took_us.len().checked_sub(1)?;
         self.took_us.get((last * permille).div_ceil(1_000)).copied()
     }
 }
 
-/// A correlation that took long.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Slow {
-    /// Its id.
-    pub correlation: CorrelationId,
-    /// From its first to its last event within the window, in microseconds.
-    pub took_us: u64,
-    /// Its events within the window.
-    pub events: u64,
-    /// The type of its first one.
-    pub first: String,
-}
-
 /// The statistics of the newest events of a log.
 #[derive(Debug, Clone)]
-pub struct Survey {
+pub(crate) struct Survey {
     /// Where the log ended.
-    pub end: Position,
+    pub(crate) end: Position,
     /// How many events were read.
-    pub looked_at: u64,
+    pub(crate) looked_at: u64,
     /// Events by type.
-    pub types: BTreeMap<String, u64>,
+    pub(crate) types: BTreeMap<String, u64>,
     /// Events by source.
-    pub sources: BTreeMap<String, u64>,
+    pub(crate) sources: BTreeMap<String, u64>,
     /// By service and type.
-    pub handled: BTreeMap<(String, String), Handled>,
-    /// The slowest correlations, slowest first.
-    pub slow: Vec<Slow>,
+    pub(crate) handled: BTreeMap<(String, String), Handled>,
     /// From sources to services that take their events.
-    pub flows: Flows,
+    pub(crate) flows: Flows,
     /// The newest events, newest first.
-    pub newest: Vec<Arc<Event>>,
+    pub(crate) newest: Vec<Arc<Event>>,
     /// How services processed the newest events.
-    pub outcomes: Outcomes,
+    pub(crate) outcomes: Outcomes,
 }
 
-/// At most this many slow correlations are reported.
-const SLOW_MAX: usize = 6;
 /// At most this many of the newest events are reported.
 const NEWEST_MAX: usize = 14;
 
 impl Survey {
     /// Surveys the newest events of a log.
-    pub fn of(log: &mut Log, standing: &Standing) -> Result<Self, StoreError> {
+    pub(crate) fn of(log: &mut Log, standing: &Standing) -> Result<Self, StoreError> {
         let events = log.newest(WINDOW_EVENTS)?;
         let outcomes = log.outcomes(&events, standing)?;
         let mut survey = Self {
@@ -97,7 +80,6 @@ impl Survey {
             types: BTreeMap::new(),
             sources: BTreeMap::new(),
             handled: BTreeMap::new(),
-            slow: slowest(&events),
             flows: Flows::new(),
             newest: events.iter().rev().take(NEWEST_MAX).cloned().collect(),
             outcomes: Outcomes::default(),
@@ -146,12 +128,12 @@ impl Survey {
     }
 
     /// Whether the window is the whole log.
-    pub fn is_whole(&self) -> bool {
+    pub(crate) fn is_whole(&self) -> bool {
         self.looked_at == self.end.0
     }
 
     /// Sums of a service over all types that it takes.
-    pub fn of_service(&self, service: &str) -> Handled {
+    pub(crate) fn of_service(&self, service: &str) -> Handled {
         let mut sum = Handled::default();
         for handled in self.handled.iter().filter(|((name, _), _)| name == service).map(|(_, handled)| handled) {
             sum.count += handled.count;
@@ -165,29 +147,4 @@ impl Survey {
         sum.took_us.sort_unstable();
         sum
     }
-}
-
-fn slowest(events: &[Arc<Event>]) -> Vec<Slow> {
-    // For each correlation: its earliest and latest time, the number of its events, and its first event.
-    let mut by_correlation: BTreeMap<&CorrelationId, (u64, u64, u64, &Event)> = BTreeMap::new();
-    for event in events {
-        let (first, last, number, _) =
-            by_correlation.entry(&event.correlation).or_insert((event.time.0, event.time.0, 0, event));
-        *first = (*first).min(event.time.0);
-        *last = (*last).max(event.time.0);
-        *number += 1;
-    }
-    let mut slow: Vec<Slow> = by_correlation
-        .into_iter()
-        .filter(|(_, (first, last, ..))| last > first)
-        .map(|(correlation, (first, last, events, event))| Slow {
-            correlation: correlation.clone(),
-            took_us: last - first,
-            events,
-            first: event.event_type.to_string(),
-        })
-        .collect();
-    slow.sort_by(|a, b| b.took_us.cmp(&a.took_us).then_with(|| a.correlation.cmp(&b.correlation)));
-    slow.truncate(SLOW_MAX);
-    slow
 }

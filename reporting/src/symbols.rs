@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 /// The number of colours in the stylesheet: `.c0` to `.c7`.
 const COLOURS: usize = 8;
@@ -34,13 +34,14 @@ impl Symbols {
     }
 
     /// The symbol of this service; an unknown one gets a question mark.
-    pub fn symbol(&self, name: &str) -> Symbol {
+    pub(crate) fn symbol(&self, name: &str) -> Symbol {
         let unknown = || Symbol { colour: COLOURS - 1, shape: 0, letters: "?".to_owned() };
         self.0.get(name).cloned().unwrap_or_else(unknown)
     }
 
     /// Names and symbols, by name.
-    pub fn iter(&self) -> impl Iterator<Item = (&str, &Symbol)> {
+    #[cfg(test)]
+    pub(crate) fn iter(&self) -> impl Iterator<Item = (&str, &Symbol)> {
         self.0.iter().map(|(name, symbol)| (name.as_str(), symbol))
     }
 }
@@ -54,7 +55,7 @@ fn symbol_of(name: &str) -> Symbol {
 }
 
 /// Draws the shape with its letters, centred on a point.
-pub fn glyph(symbol: &Symbol, x: i32, y: i32) -> Markup {
+pub(crate) fn glyph(symbol: &Symbol, x: i32, y: i32) -> Html {
     let around = |offsets: &[(i32, i32)]| {
         let points: Vec<String> = offsets.iter().map(|(dx, dy)| format!("{},{}", x + dx, y + dy)).collect();
         points.join(" ")
@@ -75,7 +76,7 @@ pub fn glyph(symbol: &Symbol, x: i32, y: i32) -> Markup {
 }
 
 /// The shape as a picture of its own, beside a name in a text.
-pub fn mark(symbol: &Symbol) -> Markup {
+pub(crate) fn mark(symbol: &Symbol) -> Html {
     html! { svg class="mark" width="20" height="20" viewBox="-13 -13 26 26" aria-hidden="true" { (glyph(symbol, 0, 0)) } }
 }
 

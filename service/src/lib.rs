@@ -17,7 +17,6 @@
 //! | publish, read and follow events from a program that is no service | [`Client`] |
 //! | call the HTTP routes of a service | [`ServiceClient`] |
 //! | write a service whose types are known only when it runs | the trait [`Service`] beneath [`typed`]; [`prelude`] has all that it names |
-//! | see what runs a service | [`Instance`], a state machine without IO, which [`driver`] connects to the network |
 //!
 //! All that uses the network needs the feature `net`, which is on by default: running a service, the clients, and calls
 //! to real outsides.
@@ -25,16 +24,20 @@
 mod backtrace;
 #[cfg(feature = "net")]
 pub mod client;
+#[doc(hidden)]
 pub mod driver;
 pub mod fixture;
 pub mod form;
+#[doc(hidden)]
 pub mod instance;
 mod intern;
 pub mod invariants;
 mod known_types;
 #[cfg(feature = "lua")]
+#[doc(hidden)]
 pub mod lua;
 pub mod outside;
+pub mod personal;
 pub mod prelude;
 #[cfg(feature = "net")]
 mod reach;
@@ -50,13 +53,13 @@ pub mod typed;
 
 #[cfg(feature = "net")]
 pub use client::{Client, ClientError, ServiceClient};
-pub use dacapo_core::{
-    Data, Event, EventType, Key, Position, ServiceName, Version, WallTime, bookkeeping, personal, system,
-};
+use dacapo_core::bookkeeping;
+pub use dacapo_core::{Data, Event, EventType, Key, Position, ServiceName, Version, WallTime};
 pub use dacapo_core::{streams::Instead, wire::Start};
 #[doc(hidden)]
-pub use instance::CatchingUp;
-pub use instance::{Context, Input, Instance, InstanceConfig, Machine, Output, past};
+pub use instance::{CatchingUp, Input, Instance, InstanceConfig, Machine, Output};
+#[doc(inline)]
+pub use instance::{Context, past};
 #[doc(hidden)]
 pub use known_types::KnownTypes;
 #[cfg(feature = "net")]

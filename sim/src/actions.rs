@@ -16,7 +16,8 @@
 //! let actions = Actions::of("orders", list).ids("user", 2);
 //! ```
 
-pub use dacapo_harness::actions::{Action, Actions, AwaitedEvent};
+pub use dacapo_core::details::AwaitedEvent;
+pub use dacapo_harness::entry::actions::{Action, Actions};
 
 /// Draws from a strategy of proptest, by the seed of the run: `.body_with(strategy(1..9_u32))`. It needs the feature `proptest`.
 ///
@@ -46,8 +47,10 @@ pub fn strategy<S: proptest::strategy::Strategy>(strategy: S) -> impl Fn(&mut dy
 mod tests {
     use std::{collections::BTreeSet, time::Duration};
 
+    use dacapo_harness::basics::draw::Stream;
+
     use super::*;
-    use crate::{draw::Stream, simulation::Shape};
+    use crate::simulation::Shape;
 
     #[test]
     fn a_strategy_draws_bodies_by_the_seed() {

@@ -12,7 +12,7 @@ pub mod prelude {
 
     pub use crate::{
         actions::{Action, Actions, AwaitedEvent},
-        fault::Family,
         simulation::{Acceptance, Faults, Outside, Simulation, outside, plan, seed, seeds, service, situation},
     };
+    pub use dacapo_harness::plans::fault::Family;
 }

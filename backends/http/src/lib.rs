@@ -1,5 +1,7 @@
 //! What the HTTP servers of Dacapo share: those of the bus and of services, the viewer and the bank's page.
 //!
+//! This crate is internal to Dacapo. Its items change in any release.
+//!
 //! | module | what lives there |
 //! |---|---|
 //! | [`accept`](accept()) | the accept loop, with deadlines for clients |

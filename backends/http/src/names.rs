@@ -43,7 +43,7 @@ pub fn origin(text: &str) -> Result<String, Misnamed> {
 
 fn format_origin(url: &Url) -> Option<String> {
     let host = host_name(url)?;
-    let port = url.port().map(|port| format!(":{port}")).unwrap_or_default();
+    let port = url.port().map_or_default(|port| format!(":{port}"));
     Some(format!("{}://{host}{port}", url.scheme()))
 }
 

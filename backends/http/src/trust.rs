@@ -33,6 +33,10 @@ pub fn system_roots() -> Option<&'static Path> {
 }
 
 /// The crypto provider that all clients use.
+#[expect(
+    deprecated,
+    reason = "the provider with post-quantum ciphers is a large build in C, which every user's test would compile"
+)]
 pub fn provider() -> Arc<CryptoProvider> {
     Arc::new(ring::default_provider())
 }

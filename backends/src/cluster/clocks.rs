@@ -35,7 +35,6 @@ pub struct ClockSkew {
 }
 
 /// A reading of the database's clock, which showed `time` at some moment between `asked` and `answered`.
-#[doc(hidden)]
 #[derive(Debug, Clone, Copy)]
 pub struct ClockReading {
     pub time: WallTime,

@@ -50,18 +50,15 @@ pub trait Database: Send + Sync + 'static {
         Box::pin(std::future::ready(Ok(None)))
     }
     /// The keys whose events hold personal values of these persons, read on the primary. `None` if the database cannot say.
-    #[doc(hidden)]
     fn keys_about(&self, persons: Vec<Key>) -> Pending<Option<AffectedKeys>> {
         drop(persons);
         Box::pin(std::future::ready(Ok(None)))
     }
     /// Whether the rows were inserted anew while this process was not watching: by maintenance, or by a restore of data.
-    #[doc(hidden)]
     fn may_be_restored(&self) -> Pending<bool> {
         Box::pin(std::future::ready(Ok(false)))
     }
     /// Clears `may_be_restored` for all processes, if the log has come at least as far as this row, which its leader wrote.
-    #[doc(hidden)]
     fn vouch_for(&self, row: Row) -> Pending<()> {
         drop(row);
         Box::pin(std::future::ready(Ok(())))

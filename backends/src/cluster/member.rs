@@ -118,7 +118,7 @@ impl Knowledge {
 
     /// The extent up to which this member would notice a loss.
     pub(super) fn watched(&self) -> Extent {
-        self.known.map(|known| known.extent).unwrap_or_default()
+        self.known.map_or_default(|known| known.extent)
     }
 
     /// Whether this member could notice the loss of what `row` shows. A takeover's row does not say whose commits those are.

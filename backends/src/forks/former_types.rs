@@ -8,26 +8,9 @@ use dacapo_core::{
     store::{ServiceRecord, StoreError, Taken},
     wire::Start,
 };
-use serde::Deserialize;
 
 use super::Source;
-
-pub(crate) const TYPES_CHANGED: &str = "$TypesChanged";
-
-/// The data of a `$ServiceRegistered` or `$TypesChanged` event.
-#[derive(Default, Deserialize)]
-#[serde(default)]
-pub(crate) struct Change {
-    /// The types that the service has given up, by this change or an earlier one.
-    pub(super) given_up: Vec<EventType>,
-    /// All types that it takes after the change. A registration lists none.
-    types: Vec<EventType>,
-    start: Start,
-    /// Those of `types` that an instance has added when it connected.
-    added: Vec<EventType>,
-    /// The types that are *rewound* to the log's beginning. If the event has no such list, `start` holds for all new types.
-    from_beginning: Option<Vec<EventType>>,
-}
+use crate::types_changed::{Change, TYPES_CHANGED};
 
 impl Change {
     pub(crate) fn parse(event: &Event) -> Self {

@@ -13,13 +13,9 @@ use dacapo_core::{
 };
 use serde_json::json;
 
-use super::{
-    LogScan, Source,
-    former_types::{Change, TYPES_CHANGED},
-    join::PositionMap,
-    writer::Writer,
-};
+use super::{LogScan, Source, join::PositionMap, writer::Writer};
 use crate::Standing;
+use crate::types_changed::{Change, TYPES_CHANGED};
 
 #[derive(Default)]
 struct Service {

@@ -13,7 +13,7 @@
 
 mod compare;
 mod fork;
-pub(crate) mod former_types;
+mod former_types;
 mod join;
 mod joined_services;
 mod writer;

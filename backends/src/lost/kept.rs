@@ -22,7 +22,7 @@ use dacapo_core::{
 };
 
 use super::{Former, courier_of, events::is_effect, services::service_of};
-use crate::forks::former_types::{Change, TYPES_CHANGED};
+use crate::types_changed::{Change, TYPES_CHANGED};
 
 /// For each service and key, the former position up to which handlers do not run again.
 #[derive(Default)]

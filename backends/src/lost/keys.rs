@@ -40,7 +40,6 @@ pub(super) fn has_key_by_place(event: &Event) -> bool {
 
 /// Whether these services may have made calls after the end of this log whose causes had no lineage. Any service can be in
 /// the chain that leads to a call, so only the latest events of every service can rule that out.
-#[doc(hidden)]
 pub fn may_have_causes_by_place(log: &mut dyn Reader, services: &[ServiceRecord]) -> Result<bool, StoreError> {
     let mut taken = services.iter().flat_map(|service| &service.types);
     if !taken.any(|it| it.event_type.as_str().starts_with(CALL_REQUESTED)) {

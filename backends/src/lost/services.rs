@@ -15,7 +15,7 @@ use super::{
     Former, Row, Rows,
     events::{self, Placement},
 };
-use crate::forks::former_types::{Change, TYPES_CHANGED};
+use crate::types_changed::{Change, TYPES_CHANGED};
 
 pub(super) const REGISTERED: &str = "$ServiceRegistered";
 

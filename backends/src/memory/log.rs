@@ -181,7 +181,7 @@ impl MemoryLog {
 
     /// A key's latest version.
     pub(super) fn version_of(&self, key: &Key) -> Version {
-        self.keys.get(key).map(|chain| chain.head.version).unwrap_or_default()
+        self.keys.get(key).map_or_default(|chain| chain.head.version)
     }
 }
 

@@ -16,7 +16,7 @@ impl MemoryLog {
     pub(super) fn look_up(&self, look_up: &LookUp) -> Found {
         let LookUp { ids, heads, completions } = look_up;
         let known = |id| self.ids.get(id).and_then(|position| self.event(*position)).cloned();
-        let head = |key| self.keys.get(key).map(|chain| chain.head.clone()).unwrap_or_default();
+        let head = |key| self.keys.get(key).map_or_default(|chain| chain.head.clone());
         Found {
             read_at: self.end(),
             ids: ids.iter().filter_map(|id| known(id).map(|event| (id.clone(), event))).collect(),
@@ -118,8 +118,7 @@ impl MemoryLog {
             .take_while(|earlier| earlier.version < event.version)
             .filter(|earlier| Taken::find(types, &earlier.event_type).is_some())
             .last()
-            .map(|earlier| earlier.version)
-            .unwrap_or_default()
+            .map_or_default(|earlier| earlier.version)
     }
 
     pub(super) fn query(&self, query: &Query) -> QueryPage {

@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 const MIN_JUMP: Duration = Duration::from_secs(10);
 
 /// A jump is shown for as long as a failed timer is.
-const SHOWN_FOR: Duration = Duration::from_secs(2 * 86_400);
+const SHOWN_FOR: Duration = Duration::from_hours(2 * 24);
 
 /// Only the latest jumps are kept. The log has all.
 const JUMPS_MAX: usize = 8;

@@ -372,7 +372,6 @@ impl KeyOverview {
 }
 
 /// The backlogs of the couriers among these services, in a log that ends at `end`.
-#[doc(hidden)]
 pub fn couriers_of_store(
     store: &mut dyn Reader,
     services: &[ServiceRecord],

@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use super::{Log, ServiceOverview};
 
 /// How long such a call is shown: longer than a weekend or a holiday.
-const SHOWN_FOR: Duration = Duration::from_secs(14 * 86_400);
+const SHOWN_FOR: Duration = Duration::from_hours(14 * 24);
 
 /// A call whose handler was told that its effect is unknown.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

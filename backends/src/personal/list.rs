@@ -80,7 +80,6 @@ pub fn read(content: &[u8]) -> Vec<Result<Entry, usize>> {
 }
 
 /// The entries of the list at this path.
-#[doc(hidden)]
 pub fn read_file(path: &Path) -> Result<Vec<Entry>, StoreError> {
     let refusal = |why: String| StoreError::NotAStore(format!("the list {} {why}", path.display()));
     let content = fs::read(path).map_err(|error| refusal(format!("cannot be read: {error}; check its path")))?;
@@ -90,7 +89,6 @@ pub fn read_file(path: &Path) -> Result<Vec<Entry>, StoreError> {
 
 /// Writes the listed entries that are not among a restored store's `own`. Returns how many persons were forgotten
 /// by that, or `None` if there was nothing to write.
-#[doc(hidden)]
 pub fn repeat(store: &mut dyn Store, own: &[Entry], mut listed: Vec<Entry>) -> Result<Option<usize>, StoreError> {
     let mut known: BTreeSet<String> = own.iter().map(Entry::line).collect();
     listed.retain(|entry| known.insert(entry.line()));

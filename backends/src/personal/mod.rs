@@ -75,7 +75,7 @@ pub(crate) fn write_after(
     let head = recovered.service_heads.iter().find(|(key, _)| key.as_str() == personal::KEY);
     let mut commit = crate::offline::first_commit(store, recovered)?;
     let mut position = commit.events.last().map_or(recovered.position, |event| event.position);
-    let mut version = head.map(|(_, head)| head.version).unwrap_or_default();
+    let mut version = head.map_or_default(|(_, head)| head.version);
     for (time, change) in changes {
         (position, version) = (position.next(), version.next());
         let SystemEvent { key, event_type, data, .. } = change.event(Some(by));

@@ -131,7 +131,7 @@ impl Log {
                 };
                 let lines = ask(after.0, *limit).await?;
                 let (events, cut) = lines.page(*limit, |last| ask(last.version.0, 1)).await?;
-                let head = lines.all(Kind::Version, Line::version)?.pop().map(|(_, head)| head).unwrap_or_default();
+                let head = lines.all(Kind::Version, Line::version)?.pop().map_or_default(|(_, head)| head);
                 Ok(lines.with(Page::Key { events, head, read_at: lines.end, more: cut.is_some() }))
             }
             Read::Log { after, types, limit } => {

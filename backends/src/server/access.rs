@@ -96,8 +96,8 @@ impl Access {
             }
             Tokens::Kept | Tokens::Demanded => {}
         }
-        let mut book = after.map(|_| self.book().clone()).unwrap_or_default();
-        let mut retirements = after.map(|_| Retirements::clone(&self.retirements())).unwrap_or_default();
+        let mut book = after.map_or_default(|_| self.book().clone());
+        let mut retirements = after.map_or_default(|_| Retirements::clone(&self.retirements()));
         let mut cursor = after;
         loop {
             let query =

@@ -39,15 +39,18 @@ mod followers;
 mod full_disk;
 mod http;
 mod metrics;
+#[cfg(feature = "old-clients")]
 mod old;
 mod outbox;
 mod permit;
+#[doc(hidden)]
 pub mod points;
 mod rate;
 mod read_filter;
 mod shared;
 mod shutdown;
 mod socket;
+#[doc(hidden)]
 pub mod spans;
 mod standby;
 mod stop_cause;
@@ -73,14 +76,15 @@ use tokio::{
 use crate::port::StorePort;
 
 pub use accept::tcp;
-pub use admission::{answer_while_full, closing_while_full, queued_weight, weight_of};
 pub use config::{ServerConfig, Tokens};
 pub use dacapo_core::wire::RECOVERING;
+#[doc(hidden)]
 pub use dacapo_http::names;
 pub use descriptors::Room;
 #[doc(hidden)]
-pub use http::binding;
-pub use http::{structured, understood};
+pub use http::{binding, structured, understood};
+#[cfg(feature = "old-clients")]
+#[doc(hidden)]
 pub use old::{AddressRights, AddressRightsError, OldClients};
 pub use shutdown::{Shutdown, Trigger};
 #[doc(hidden)]
@@ -135,11 +139,12 @@ pub async fn serve<L: Listener>(parts: Parts<L>) -> Result<(), ServeError> {
 }
 
 /// Serves like [`serve`]; a WebSocket on any path outside of `/v1/` speaks the protocol of the old platform.
+#[cfg(feature = "old-clients")]
 pub async fn serve_with_old_clients<L: Listener<Addr = SocketAddr>>(
     parts: Parts<L>,
     old_clients: OldClients,
 ) -> Result<(), ServeError> {
-    run(parts, Some(old_clients), Some).await
+    run(parts, Some(Box::new(|router, shared| http::old_clients::beside(router, shared, old_clients))), Some).await
 }
 
 /// Serves like [`serve`]; the hooks are told where each connection comes from.
@@ -150,24 +155,27 @@ pub async fn serve_naming_peers<L: Listener<Addr = SocketAddr>>(parts: Parts<L>)
 
 async fn run<L: Listener>(
     parts: Parts<L>,
-    old_clients: Option<OldClients>,
+    more_routes: Option<MoreRoutes>,
     peer_of: fn(L::Addr) -> Option<SocketAddr>,
 ) -> Result<(), ServeError> {
     let Parts { listener, port, world, config, shutdown } = parts;
     let accept =
         move |router, shared| -> BoxFuture<'static, ()> { Box::pin(accept::run(listener, router, shared, peer_of)) };
-    boxed(Parts { listener: Box::new(accept), port, world, config, shutdown }, old_clients).await
+    boxed(Parts { listener: Box::new(accept), port, world, config, shutdown }, more_routes).await
 }
+
+/// Adds routes to those of the bus.
+type MoreRoutes = Box<dyn FnOnce(axum::Router, &Arc<Shared>) -> axum::Router + Send>;
 
 /// Starts accepting connections. It hides the listener's type.
 type Accept = Box<dyn FnOnce(axum::Router, Arc<Shared>) -> BoxFuture<'static, ()> + Send>;
 
 /// A future is compiled in the crate that polls it, and again for each listener. This one is compiled here, and once.
-fn boxed(parts: Parts<Accept>, old_clients: Option<OldClients>) -> BoxFuture<'static, Result<(), ServeError>> {
-    Box::pin(serve_loop(parts, old_clients))
+fn boxed(parts: Parts<Accept>, more_routes: Option<MoreRoutes>) -> BoxFuture<'static, Result<(), ServeError>> {
+    Box::pin(serve_loop(parts, more_routes))
 }
 
-async fn serve_loop(parts: Parts<Accept>, old_clients: Option<OldClients>) -> Result<(), ServeError> {
+async fn serve_loop(parts: Parts<Accept>, more_routes: Option<MoreRoutes>) -> Result<(), ServeError> {
     let Parts { listener: accept, port, world, config, mut shutdown } = parts;
     if world.hooks.recording() {
         world.record(What::Started { incarnation: world.entropy.next_u64() });
@@ -180,8 +188,8 @@ async fn serve_loop(parts: Parts<Accept>, old_clients: Option<OldClients>) -> Re
     let _guard = AliveGuard(Arc::clone(&shared));
     let mut accepting = JoinSet::new();
     let mut router = http::router(Arc::clone(&shared));
-    if let Some(old_clients) = old_clients {
-        router = http::old_clients::beside(router, &shared, old_clients);
+    if let Some(add) = more_routes {
+        router = add(router, &shared);
     }
     accepting.spawn(accept(router, Arc::clone(&shared)));
 

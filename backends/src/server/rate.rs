@@ -89,7 +89,7 @@ pub(super) struct TokenShare(Arc<TokenUsage>);
 impl TokenShare {
     pub(super) fn acquire(usage: Arc<TokenUsage>, open_max: usize) -> Result<Self, TooMany> {
         let more = |open| (open < open_max).then_some(open + 1);
-        match usage.open.fetch_update(Ordering::Relaxed, Ordering::Relaxed, more) {
+        match usage.open.try_update(Ordering::Relaxed, Ordering::Relaxed, more) {
             Ok(_) => Ok(Self(usage)),
             Err(_) => Err(TooMany { open_max }),
         }

@@ -302,6 +302,6 @@ pub(super) fn retired(retirement: &Retirement, effect: &str) -> Error {
     Error::new(
         ErrorCode::Forbidden,
         format!("{types} is retired on {}, so {effect}", rfc3339_millis(*on)),
-        format!("use its next version{}", migration.as_ref().map(|it| format!("; see {it}")).unwrap_or_default()),
+        format!("use its next version{}", migration.as_ref().map_or_default(|it| format!("; see {it}"))),
     )
 }

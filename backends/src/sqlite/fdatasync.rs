@@ -19,6 +19,8 @@ use std::{
 
 use rusqlite::ffi;
 
+use super::write_buffer::WriteBuffer;
+
 /// The name of SQLite's own VFS for Unix, to which ours delegates.
 const SYSTEM_VFS: &CStr = c"unix";
 
@@ -35,16 +37,6 @@ struct OpenLog {
     file: File,
     /// SQLite has synced the log once, and with it the log's directory.
     is_dir_synced: bool,
-}
-
-/// SQLite's own function writes less than 128 KiB at once.
-const WRITE_BYTES_MAX: usize = (128 << 10) - 1;
-
-/// Buffered bytes for one contiguous range of a log.
-#[derive(Default)]
-struct WriteBuffer {
-    offset: i64,
-    bytes: Vec<u8>,
 }
 
 thread_local! {
@@ -157,27 +149,19 @@ unsafe fn write_now(file: *mut ffi::sqlite3_file, bytes: &[u8], offset: i64) -> 
 /// [`open`] must have given the file its methods, and the file must not be closed.
 unsafe fn flush_then(file: *mut ffi::sqlite3_file, then: impl FnOnce() -> c_int) -> c_int {
     let pending = BUFFER.with_borrow_mut(|buffer| buffer.as_mut().map(std::mem::take));
-    // SAFETY: the file is an open log whose `pMethods` points to an `OpenLog`.
-    match pending.filter(|it| !it.bytes.is_empty()).map(|it| unsafe { write_now(file, &it.bytes, it.offset) }) {
-        None | Some(ffi::SQLITE_OK) => then(),
-        Some(failure) => failure,
+    for (offset, bytes) in pending.iter().flat_map(WriteBuffer::ranges) {
+        // SAFETY: the file is an open log whose `pMethods` points to an `OpenLog`.
+        let code = unsafe { write_now(file, bytes, offset) };
+        if code != ffi::SQLITE_OK {
+            return code;
+        }
     }
+    then()
 }
 
-/// Appends bytes to the buffer and returns true, if buffering is on, they follow its contents, and there is room.
+/// Buffers the bytes and returns true, if buffering is on and they fit.
 fn buffer(bytes: &[u8], offset: i64) -> bool {
-    BUFFER.with_borrow_mut(|buffer| {
-        let Some(buffer) = buffer else { return false };
-        if buffer.bytes.is_empty() {
-            *buffer = WriteBuffer { offset, bytes: Vec::with_capacity(WRITE_BYTES_MAX) };
-        }
-        let length = buffer.bytes.len();
-        let fits = buffer.offset + length as i64 == offset && length + bytes.len() <= WRITE_BYTES_MAX;
-        if fits {
-            buffer.bytes.extend_from_slice(bytes);
-        }
-        fits
-    })
+    BUFFER.with_borrow_mut(|buffer| buffer.as_mut().is_some_and(|buffer| buffer.add(bytes, offset)))
 }
 
 unsafe extern "C" fn write(file: *mut ffi::sqlite3_file, data: *const c_void, length: c_int, offset: i64) -> c_int {

@@ -72,6 +72,8 @@ mod unnamed;
 mod unwritable;
 mod verify;
 mod wal;
+#[cfg(target_os = "linux")]
+mod write_buffer;
 
 use std::{
     path::{Path, PathBuf},
@@ -89,21 +91,25 @@ use dacapo_core::{
 };
 use rusqlite::Connection;
 
-pub use backup::check_name as check_backup_name;
+#[doc(hidden)]
+pub use self::{
+    backup::check_name as check_backup_name,
+    chain::ChainHeadError,
+    chain::{Altered, ChainHead, ChainReport, follow as chained},
+    files::{Files, Held, Pace, Vfs},
+    personal::backup::{RestoreOptions, move_values_out, values_beside},
+    reads::standing::Standing,
+    restore::{After, Former, Restored, give_up_replacing, lacks_log, restore, restore_with},
+    revocations::Revocations,
+    unfinished::is_being_replaced,
+};
 #[cfg(feature = "postgres")]
 pub(crate) use chain::walk as walk_chain;
-pub use chain::{Altered, ChainHead, ChainHeadError, ChainReport, follow as chained};
 use ending::Closer;
 use files::SystemFiles;
-pub use files::{Files, Held, Pace, Vfs};
 use moved::{OpenFiles, WatchedFile};
-pub use personal::backup::{RestoreOptions, move_values_out, values_beside};
-pub use reads::standing::Standing;
-pub use restore::{After, Former, Restored, give_up_replacing, lacks_log, restore, restore_with};
-pub use revocations::Revocations;
 use rows::{cache::RowCache, head::Heads, ids::Ids};
 use transaction::Transaction;
-pub use unfinished::is_being_replaced;
 pub(crate) use unnamed::UnnamedStore;
 use unwritable::ImmutableStore;
 use wal::{checkpoint::Checkpointer, spare::Spare};

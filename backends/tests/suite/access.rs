@@ -85,7 +85,7 @@ fn token(secret: [u8; 32]) -> String {
 
 /// Status, headers and body.
 async fn ask(server: &Server, secret: Option<[u8; 32]>, method: &str, path: &str, body: &str) -> (u16, String, Value) {
-    let bearer = secret.map(|secret| format!("authorization: Bearer {}\r\n", token(secret))).unwrap_or_default();
+    let bearer = secret.map_or_default(|secret| format!("authorization: Bearer {}\r\n", token(secret)));
     let head = format!("{method} {path} HTTP/1.1\r\nhost: test\r\ncontent-length: {}\r\n{bearer}", body.len());
     let answer = server.raw(format!("{head}connection: close\r\n\r\n{body}").as_bytes()).await;
     let (head, body) = answer.split_once("\r\n\r\n").unwrap_or((&answer, ""));

@@ -15,7 +15,7 @@ use crate::{
 };
 
 /// A state keeps this many entries, about one screenful. The whole statement is in the log.
-pub const STATEMENT_ENTRIES_MAX: usize = 20;
+pub(crate) const STATEMENT_ENTRIES_MAX: usize = 20;
 
 /// What the accounts service knows of one key.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -41,7 +41,7 @@ pub struct Account {
     pub name: String,
     /// What it holds.
     pub balance: Pence,
-    /// The latest [`STATEMENT_ENTRIES_MAX`] entries, oldest first.
+    /// The latest `STATEMENT_ENTRIES_MAX` entries, oldest first.
     pub entries: VecDeque<Entry>,
     /// How many entries there were before these.
     pub entries_before: u64,
@@ -109,12 +109,12 @@ impl State {
 
 impl Account {
     /// An account without money.
-    pub fn opened(owner: UserId, name: String) -> Self {
+    pub(crate) fn opened(owner: UserId, name: String) -> Self {
         Self { owner, name, balance: Pence::ZERO, entries: VecDeque::new(), entries_before: 0 }
     }
 
     /// How many debits of this transfer are among the entries that are kept.
-    pub fn debits_of(&self, transaction: &TransactionId) -> usize {
+    pub(crate) fn debits_of(&self, transaction: &TransactionId) -> usize {
         let is_its_debit =
             |entry: &&Entry| entry.direction == Direction::Debit && entry.transaction.as_ref() == Some(transaction);
         self.entries.iter().filter(is_its_debit).count()

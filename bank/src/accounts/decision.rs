@@ -16,7 +16,7 @@ use crate::{
 
 /// Why a transfer is rejected.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum Rejection {
+pub(crate) enum Rejection {
     /// The sender's account does not exist.
     #[error("there is no account {0} to pay from; open it first")]
     UnknownSender(AccountId),
@@ -53,7 +53,7 @@ pub enum Rejection {
 
 impl Rejection {
     /// The machine-readable reason.
-    pub fn reason(&self) -> Reason {
+    pub(crate) fn reason(&self) -> Reason {
         match self {
             Self::UnknownSender(_) => Reason::UnknownSender,
             Self::UnknownRecipient(_) => Reason::UnknownRecipient,
@@ -73,7 +73,7 @@ impl From<Rejection> for RejectedTransaction {
 
 /// Whether a transfer may happen. The route already refuses zero amounts and self-transfers. They are checked again
 /// here, since a `PendingTransaction` may come from elsewhere.
-pub fn decide_transfer(
+pub(crate) fn decide_transfer(
     from: Option<&Account>,
     to: Option<&Account>,
     pending: &PendingTransaction,
@@ -142,7 +142,7 @@ pub fn settle(
 }
 
 /// The balance after a deposit, if it may happen.
-pub fn decide_deposit(id: &AccountId, account: &Account, pence: Pence) -> Result<Pence, Refusal> {
+pub(crate) fn decide_deposit(id: &AccountId, account: &Account, pence: Pence) -> Result<Pence, Refusal> {
     account.balance.plus(pence).map_err(|_| {
         let balance = account.balance;
         Refusal::conflict(format!("account {id} holds {balance} pence and cannot take {pence} more; deposit less"))
@@ -150,7 +150,7 @@ pub fn decide_deposit(id: &AccountId, account: &Account, pence: Pence) -> Result
 }
 
 /// The balance after a withdrawal, if it may happen.
-pub fn decide_withdrawal(id: &AccountId, account: &Account, pence: Pence) -> Result<Pence, Refusal> {
+pub(crate) fn decide_withdrawal(id: &AccountId, account: &Account, pence: Pence) -> Result<Pence, Refusal> {
     account.balance.minus(pence).ok_or_else(|| {
         let balance = account.balance;
         Refusal::conflict(format!("account {id} holds {balance} pence, {pence} are needed; withdraw less"))

@@ -6,8 +6,9 @@
 mod account;
 mod decision;
 
-pub use account::{Account, Direction, Entry, STATEMENT_ENTRIES_MAX, State};
-pub use decision::{Rejection, Settlement, decide_deposit, decide_transfer, decide_withdrawal, settle};
+pub use account::{Account, Direction, Entry, State};
+pub use decision::{Settlement, settle};
+pub(crate) use decision::{decide_deposit, decide_withdrawal};
 
 use dacapo_core::{Data, Event, EventType, Key, ServiceName, planted::Bug};
 use dacapo_service::{Interrupt, Method, Request, Response, Route, Service, service::Context};

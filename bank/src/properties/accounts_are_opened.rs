@@ -13,7 +13,7 @@ use super::reading::{ParkedLanes, broken, durable_commit, id_of, label, payload,
 /// An account is opened only once, and only for a user who requested it. Once the faults have stopped, every requested
 /// account is open. The exception is a request whose lane is parked, which waits for an operator by design.
 #[derive(Debug, Default)]
-pub struct AccountsAreOpened {
+pub(crate) struct AccountsAreOpened {
     /// For each account: the user who requested it, and the step of the request.
     requested: BTreeMap<String, (String, u64)>,
     open: BTreeSet<String>,

@@ -18,7 +18,7 @@ use super::reading::{broken, durable_commit, label, operation_of, payload};
 /// A refusal is judged only if no other attempt of the operation may be in flight: an earlier attempt, whose outcome is
 /// unknown, may take effect after a later one was refused.
 #[derive(Debug, Default)]
-pub struct AnswersAgreeWithLog {
+pub(crate) struct AnswersAgreeWithLog {
     operations: BTreeMap<u64, Operation>,
     checks: u64,
     repeated: u64,

@@ -7,9 +7,9 @@
 //! |---|---|---|
 //! | [`NoOverdraft`] | always | every prefix of the log |
 //! | [`MoneyIsConserved`] | always | every commit |
-//! | [`AnswersAgreeWithLog`] | always | every answer to a customer |
-//! | [`TransfersAreDecided`] | eventually | transfers that were ordered |
-//! | [`AccountsAreOpened`] | eventually | accounts that were requested |
+//! | `AnswersAgreeWithLog` | always | every answer to a customer |
+//! | `TransfersAreDecided` | eventually | transfers that were ordered |
+//! | `AccountsAreOpened` | eventually | accounts that were requested |
 
 mod accounts_are_opened;
 mod answers_agree_with_log;
@@ -21,13 +21,13 @@ pub(crate) mod reading;
 mod story;
 mod transfers_are_decided;
 
-pub use accounts_are_opened::AccountsAreOpened;
-pub use answers_agree_with_log::AnswersAgreeWithLog;
+pub(crate) use accounts_are_opened::AccountsAreOpened;
+pub(crate) use answers_agree_with_log::AnswersAgreeWithLog;
 use dacapo_properties::Property;
 pub use money_is_conserved::MoneyIsConserved;
 pub use no_overdraft::NoOverdraft;
-pub use read_models_agree::ReadModelsAgree;
-pub use transfers_are_decided::TransfersAreDecided;
+pub(crate) use read_models_agree::ReadModelsAgree;
+pub(crate) use transfers_are_decided::TransfersAreDecided;
 
 /// Creates all of the bank's properties.
 pub fn all() -> Vec<Box<dyn Property>> {

@@ -16,7 +16,7 @@ use crate::scenario::INSPECTION;
 /// status of a transfer, or the accounts of a user. Its response must match what the log, folded here independently, held
 /// at some moment between request and response.
 #[derive(Debug, Default)]
-pub struct ReadModelsAgree {
+pub(crate) struct ReadModelsAgree {
     /// For each subject: its values over time, each with the position from which it held.
     histories: BTreeMap<Subject, Vec<(Position, Value)>>,
     position: Position,

@@ -10,7 +10,7 @@ use super::reading::{ParkedLanes, broken, durable_commit, id_of};
 /// Once the faults have stopped, every pending transaction is accepted or rejected. The exception is one whose lane is
 /// parked, which waits for an operator by design.
 #[derive(Debug, Default)]
-pub struct TransfersAreDecided {
+pub(crate) struct TransfersAreDecided {
     /// The transfers that were ordered and are not decided, each with the step of its order.
     undecided: BTreeMap<String, u64>,
     parked: ParkedLanes,

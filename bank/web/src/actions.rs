@@ -28,18 +28,18 @@ const DECISION_WAIT_MAX: Duration = Duration::from_secs(3);
 /// How long a request waits for a ledger that is being rebuilt.
 const LEDGER_WAIT_MAX: Duration = Duration::from_secs(8);
 /// The length of a request's id in hex digits: 128 random bits.
-pub const REQUEST_DIGITS: usize = 32;
+pub(crate) const REQUEST_DIGITS: usize = 32;
 /// An account's id is its owner's id plus a slug of at most this many letters.
 const SLUG_MAX: usize = 24;
 /// The most letters in a payment's reference.
-pub const REFERENCE_MAX: usize = 60;
+pub(crate) const REFERENCE_MAX: usize = 60;
 
 /// The fields of a form.
-pub type Fields = BTreeMap<String, String>;
+pub(crate) type Fields = BTreeMap<String, String>;
 
 /// What a user can do.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Action {
+pub(crate) enum Action {
     /// Open an account.
     Open,
     /// Deposit money.
@@ -52,7 +52,7 @@ pub enum Action {
 
 /// Carries out the actions of users.
 #[derive(Debug, Clone)]
-pub struct ActionHandler {
+pub(crate) struct ActionHandler {
     ledger: Arc<SharedLedger>,
     services: ServiceAddresses,
 }
@@ -62,12 +62,12 @@ type Refusal = Outcome;
 
 impl ActionHandler {
     /// A handler for these services and this ledger.
-    pub fn new(ledger: Arc<SharedLedger>, services: ServiceAddresses) -> Self {
+    pub(crate) fn new(ledger: Arc<SharedLedger>, services: ServiceAddresses) -> Self {
         Self { ledger, services }
     }
 
     /// Carries out an action, and returns its outcome.
-    pub async fn act(&self, action: Action, user: &UserId, fields: &Fields) -> Outcome {
+    pub(crate) async fn act(&self, action: Action, user: &UserId, fields: &Fields) -> Outcome {
         let result = match action {
             Action::Open => self.open_account(user, fields).await,
             Action::Deposit | Action::Withdraw => self.move_money(action, user, fields).await,
@@ -259,7 +259,7 @@ fn read_request_id(fields: &Fields) -> Result<&str, Refusal> {
 }
 
 /// A payment's id consists of its user's id, which has no "-", and its request's id. So nobody can take another user's.
-pub fn payment_of(user: &UserId, request: &str) -> TransactionId {
+pub(crate) fn payment_of(user: &UserId, request: &str) -> TransactionId {
     TransactionId::new(format!("{user}-{request}")).expect("both are checked, and short")
 }
 

@@ -55,7 +55,7 @@ pub fn channel() -> (ChaosStatus, ChaosControl) {
 
 impl ChaosStatus {
     /// The latest report.
-    pub fn now(&self) -> Report {
+    pub(crate) fn now(&self) -> Report {
         self.reports.borrow().clone()
     }
 

@@ -1,5 +1,7 @@
 //! The web page of the demonstration bank: its backend, its HTML and its script.
 //!
+//! This crate is internal to Dacapo. Its items change in any release.
+//!
 //! | module | content |
 //! |---|---|
 //! | [`ledger`] | accounts, payments and the changes of each user, computed from the event log |

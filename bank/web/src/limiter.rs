@@ -22,7 +22,7 @@ pub struct Pace {
 
 /// The token buckets of one kind of request, one for each address or name.
 #[derive(Debug)]
-pub struct Limiter {
+pub(crate) struct Limiter {
     pace: Pace,
     /// When each bucket will be full again.
     full_at: Mutex<BTreeMap<String, Timestamp>>,
@@ -30,12 +30,12 @@ pub struct Limiter {
 
 impl Limiter {
     /// Creates a limiter whose buckets all have this pace.
-    pub fn new(pace: Pace) -> Self {
+    pub(crate) fn new(pace: Pace) -> Self {
         Self { pace, full_at: Mutex::default() }
     }
 
     /// Takes a try from the bucket of `who`. If it is empty, the error says how long to wait.
-    pub fn take(&self, who: &str, now: Timestamp) -> Result<(), Duration> {
+    pub(crate) fn take(&self, who: &str, now: Timestamp) -> Result<(), Duration> {
         let mut buckets = self.full_at.lock().unwrap_or_else(PoisonError::into_inner);
         let refill_time = self.pace.every * self.pace.tries;
         // Each try delays the moment at which the bucket is full. It is overdrawn if that is more than a whole refill away.

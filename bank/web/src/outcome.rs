@@ -44,7 +44,7 @@ impl Outcome {
     }
 
     /// The sentence that is shown to the user.
-    pub fn sentence(&self) -> &str {
+    pub(crate) fn sentence(&self) -> &str {
         match self {
             Self::Accepted { sentence, .. } | Self::Rejected { sentence, .. } | Self::Pending { sentence, .. } => {
                 sentence
@@ -63,7 +63,7 @@ impl Outcome {
 }
 
 /// Why a transfer was rejected. The sentence reveals nothing about the balance of the other account.
-pub fn sentence(reason: Reason, from: &AccountId, to: &AccountId) -> String {
+pub(crate) fn sentence(reason: Reason, from: &AccountId, to: &AccountId) -> String {
     match reason {
         Reason::UnknownSender => format!("There is no account {from} to pay from. Choose one of yours."),
         Reason::UnknownRecipient => format!("There is no account {to}. Check the name that you were given."),
@@ -77,7 +77,7 @@ pub fn sentence(reason: Reason, from: &AccountId, to: &AccountId) -> String {
 }
 
 /// Formats an amount like `£1,234.50`. The page's script has the same function, and a browser test compares the two.
-pub fn pounds(pence: Pence) -> String {
+pub(crate) fn pounds(pence: Pence) -> String {
     money::pounds(pence.get().into())
 }
 

@@ -100,7 +100,7 @@ impl SharedLedger {
     }
 
     /// Notifies of every change.
-    pub fn watch(&self) -> watch::Receiver<u64> {
+    pub(crate) fn watch(&self) -> watch::Receiver<u64> {
         self.changes.subscribe()
     }
 

@@ -56,7 +56,7 @@ impl<Tag: Send + Sync + 'static> Producer<Tag> {
     /// Sends a record whose order does not matter. If its key's partition has no leader, it goes to another.
     pub(crate) fn send_unordered(&self, record: &Record, tag: Tag) {
         let metadata = self.client.client().fetch_metadata(Some(&self.topic), TIMEOUT);
-        let partitions = metadata.as_ref().map(Partitions::from_metadata).unwrap_or_default();
+        let partitions = metadata.as_ref().map_or_default(Partitions::from_metadata);
         let settings = &self.client.context().settings;
         let would_wait = record.key.as_ref().is_some_and(|key| partitions.leaderless_for(key, settings).is_some());
         let partition = if would_wait { partitions.with_leader().pop() } else { None };

@@ -125,7 +125,7 @@ impl Settings {
 
     /// Detects the mistakes for which librdkafka reports no cause.
     pub(crate) fn check(&self) -> Result<(), Error> {
-        let lowered = |name: &str| self.user.get(name).map(|value| value.to_ascii_lowercase()).unwrap_or_default();
+        let lowered = |name: &str| self.user.get(name).map_or_default(|value| value.to_ascii_lowercase());
         let (brokers, mechanism) = (self.brokers(), lowered("sasl.mechanism"));
         let has_scheme = ["http://", "https://", "tcp://"].iter().any(|scheme| brokers.contains(scheme));
         if brokers.trim().is_empty() || brokers.contains('@') || has_scheme {

@@ -76,12 +76,12 @@ impl Outbound<'_> {
                 _ = pings.tick() => self.lanes.frames.push(Ping { nonce: 0 }.into()),
                 _ = extensions.tick() => self.lanes.extend_deadlines(),
                 report = self.producer.next_report() => self.handle_report(report),
-                frame = session.hear() => {
+                frame = session.next_frame() => {
                     self.handle_frame(frame)?;
                     last_read = bridge.now();
                 }
             }
-            for frame in std::iter::from_fn(|| session.hear().now_or_never()).take(FRAMES_AT_ONCE) {
+            for frame in std::iter::from_fn(|| session.next_frame().now_or_never()).take(FRAMES_AT_ONCE) {
                 self.handle_frame(frame)?;
                 last_read = bridge.now();
             }

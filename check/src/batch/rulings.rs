@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 
 use dacapo_core::{Event, Position};
 use dacapo_picture::words::clipped;
-use dacapo_service::invariants::{Lookup, RuleVerdict, Ruling, Skip};
+use dacapo_service::invariants::{Lookup, RuleOutcome, RuleVerdict, Skip};
 use serde_json::Value;
 
 use super::Batch;
@@ -20,7 +20,7 @@ const STATE_CHARS_MAX: usize = 2_000;
 
 impl Batch<'_> {
     /// `folded` is the event at which the rule has run.
-    pub(super) fn record_outcome(&mut self, mut outcome: Ruling, folded: &Event) -> Result<(), Error> {
+    pub(super) fn record_outcome(&mut self, mut outcome: RuleOutcome, folded: &Event) -> Result<(), Error> {
         let tally = &mut self.head.tallies[outcome.declaration];
         // Some id has missed an event, so the states that the rule has read may be wrong.
         if tally.misses_event && !outcome.lookups.is_empty() && matches!(outcome.verdict, RuleVerdict::Broken(_)) {
@@ -51,7 +51,7 @@ impl Batch<'_> {
         Ok(())
     }
 
-    fn restore_hidden_violation(&mut self, outcome: &Ruling, event: &Event) -> Result<(), Error> {
+    fn restore_hidden_violation(&mut self, outcome: &RuleOutcome, event: &Event) -> Result<(), Error> {
         let name = &self.rules.list()[outcome.declaration].name;
         for kept in kept::for_event(self.cache, &event.id, name)? {
             let mut ids = [&outcome.id].into_iter().chain(outcome.lookups.iter().map(|lookup| &lookup.id));
@@ -66,7 +66,7 @@ impl Batch<'_> {
     }
 
     /// The events of the accused id, the last one of each other id that the rule has read, and those that it has judged.
-    fn trail_of(&mut self, outcome: &Ruling, id: &str, judged: &Event) -> Vec<Position> {
+    fn trail_of(&mut self, outcome: &RuleOutcome, id: &str, judged: &Event) -> Vec<Position> {
         let own = self.find_record(outcome.declaration, id).map(|record| record.trail.clone());
         let mut trail = BTreeSet::from_iter(own.unwrap_or_default());
         for lookup in outcome.lookups.iter().take(LOOKUPS_MAX) {

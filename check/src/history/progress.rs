@@ -218,7 +218,7 @@ fn may_be_open(standing: &Standing, event: &Event) -> bool {
 }
 
 /// The record of a service's lane for this key. Only a lane that is behind the service's frontier has one.
-pub fn lane_behind<'a>(standing: &'a Standing, service: &ServiceName, key: &Key) -> Option<&'a LaneRecord> {
+pub(crate) fn lane_behind<'a>(standing: &'a Standing, service: &ServiceName, key: &Key) -> Option<&'a LaneRecord> {
     let index = standing.lanes.binary_search_by(|lane| (&lane.service, &lane.key).cmp(&(service, key))).ok()?;
     Some(&standing.lanes[index])
 }

@@ -14,18 +14,19 @@ use dacapo_core::{
     call::Hold,
     store::Query,
 };
+use dacapo_picture::words::count;
 use dacapo_service::{Client, ClientError, Method};
+use dacapo_terminal::{
+    Terminal,
+    exit::{Exit, Usage},
+    strong,
+};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use serde_json::{Value, json};
 use tokio::runtime::Runtime;
 
 use self::timers::{AffectedTimers, TimerArguments, Types};
-use crate::{
-    client::ClientArguments,
-    exit::{Exit, Usage},
-    terminal::{Terminal, count, strong},
-    why::overview_of_bus,
-};
+use crate::{client::ClientArguments, why::overview_of_bus};
 
 /// A service on a bus.
 #[derive(Debug, Args)]
@@ -34,7 +35,7 @@ struct TargetArguments {
     #[arg(value_parser = |name: &str| ServiceName::new(name))]
     service: ServiceName,
     /// The address of the bus, or several with commas; `DACAPO_BUS` sets the default
-    #[arg(long, value_name = "URL", default_value_t = crate::client::default_bus("http"))]
+    #[arg(long, value_name = "URL", default_value_t = dacapo_terminal::arguments::default_bus("http"))]
     bus: String,
     #[command(flatten)]
     client: ClientArguments,
@@ -334,7 +335,7 @@ impl<'a> Target<'a> {
                 "service": service, "key": key, "position": position, "call": call, "no_response_because": no_response_because,
             });
             terminal.object("skip", &object);
-            let which = call.map(|call| format!(", at position {call}")).unwrap_or_default();
+            let which = call.map_or_default(|call| format!(", at position {call}"));
             terminal.line(format_args!("the key {key} of {service} goes on; its first call is given up{which}"));
             if let Some(reason) = no_response_because {
                 terminal.note(format_args!("error: that call gets no response, so its service is not told: {reason}"));

@@ -7,16 +7,17 @@ use std::time::Duration;
 use clap::Args;
 use dacapo_backends::overview::{Overview, ServiceOverview};
 use dacapo_core::{ServiceName, duration};
+use dacapo_picture::words::count;
 use dacapo_service::{ClientError, Method};
+use dacapo_terminal::{
+    Terminal,
+    exit::{Exit, Usage},
+};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::{PositionReply, Target, TargetArguments, cli_error};
-use crate::{
-    exit::{Exit, Usage},
-    terminal::{Terminal, count},
-    why::overview_of_bus,
-};
+use crate::why::overview_of_bus;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// After this many polls, the user is told what the command waits for.

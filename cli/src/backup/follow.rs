@@ -13,13 +13,13 @@ use dacapo_backends::{
 };
 use dacapo_core::{Timestamp, hooks::Clock as _, store::StoreError};
 use dacapo_service::{Client, ClientError};
-use serde_json::json;
-
-use crate::{
+use dacapo_terminal::{
+    Terminal,
     exit::{Exit, Usage},
     interrupt::Interrupt,
-    terminal::{Terminal, strong},
+    strong,
 };
+use serde_json::json;
 
 /// The time from the start of one step to the start of the next. Shorter steps would write the same pages more often.
 const STEP_INTERVAL: Duration = Duration::from_millis(300);

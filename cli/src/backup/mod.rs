@@ -14,14 +14,15 @@ use dacapo_backends::{
     sqlite::{Options, check_backup_name, move_values_out, values_beside},
 };
 use dacapo_core::store::{BackedUp, Reader as _};
+use dacapo_picture::words::count;
 use dacapo_service::Client;
-
-use crate::{
-    arguments::BackupArguments,
+use dacapo_terminal::{
+    Terminal,
     exit::{Exit, Usage},
-    store,
-    terminal::{Terminal, count, strong},
+    strong,
 };
+
+use crate::{arguments::BackupArguments, store};
 
 /// Makes the backup.
 pub(crate) fn run(terminal: &Terminal, arguments: &BackupArguments) -> anyhow::Result<Exit> {

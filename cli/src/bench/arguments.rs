@@ -5,9 +5,10 @@ use std::{fmt, path::PathBuf, time::Duration};
 use clap::{Args, ValueEnum};
 use dacapo_core::limits::BATCH_EVENTS_MAX;
 use dacapo_picture::words::count;
+use dacapo_terminal::{arguments::duration, exit::Usage};
 use serde::{Serialize, Serializer};
 
-use crate::{arguments::duration, client::ClientArguments, exit::Usage};
+use crate::client::ClientArguments;
 
 /// What publishers expect of a key's head.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum, Serialize)]

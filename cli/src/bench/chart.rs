@@ -51,7 +51,7 @@ fn draw_throughput(svg: &mut String, series: &[Series<'_>]) {
     let (top, bottom) = (40.0, 240.0);
     let max = series.iter().flat_map(|(.., values)| *values).copied().max().unwrap_or(0).max(1) as f64;
     let _ = writeln!(svg, "<path class=\"axis\" fill=\"none\" d=\"M{LEFT} {top}V{bottom}H{RIGHT}\"/>");
-    text(svg, LEFT - 8.0, top + 5.0, "end", &crate::terminal::grouped(max as u64));
+    text(svg, LEFT - 8.0, top + 5.0, "end", &dacapo_picture::words::grouped(max as u64));
     text(svg, LEFT - 8.0, bottom, "end", "0");
     for (n, (name, class, values)) in series.iter().enumerate() {
         let x = |second: usize| LEFT + (RIGHT - LEFT) * second as f64 / (values.len().max(2) - 1) as f64;

@@ -9,13 +9,13 @@ use std::{
 };
 
 use dacapo_core::{Key, Version};
+use dacapo_terminal::stopwatch::Stopwatch;
 use tokio::sync::Notify;
 
 use super::{
     arguments::BenchArguments,
     figures::{Figures, add_to_second},
 };
-use crate::stopwatch::Stopwatch;
 
 /// At most this many violated promises are listed individually.
 const LISTED_MAX: usize = 10;

@@ -10,10 +10,10 @@ use dacapo_core::{
     wire::{Credit, FromBus, Rebuild},
 };
 use dacapo_service::driver::BusConnect;
+use dacapo_terminal::interrupt::Interrupt;
 use serde::Serialize;
 
 use super::{arguments::BenchArguments, connection::Connection};
-use crate::interrupt::Interrupt;
 
 const EVENT_TYPE: &str = "BenchPast";
 const SERVICE: &str = "bench-past";

@@ -25,19 +25,16 @@ use serde::Serialize;
 use tokio::task::LocalSet;
 
 pub(crate) use self::arguments::BenchArguments;
+use dacapo_picture::words::grouped;
+use dacapo_terminal::{Terminal, bad, exit::Exit, good, interrupt::Interrupt, span, stopwatch::Stopwatch, strong};
+
 use self::{
     figures::{Figures, Latency},
     ledger::Ledger,
     long_log::Restart,
     target::{BusProcess, TempStore},
 };
-use crate::{
-    exit::Exit,
-    interrupt::Interrupt,
-    stopwatch::Stopwatch,
-    store,
-    terminal::{Terminal, bad, good, grouped, span, strong},
-};
+use crate::store;
 
 /// After the load, every accepted event must be completed. The wait for that is given up after this long without progress.
 const STALL_TIMEOUT: Duration = Duration::from_secs(10);
@@ -227,8 +224,8 @@ fn print_report(terminal: &Terminal, report: &Report<'_>) {
             format!(
                 "{} by {} of {} each, {}/s; {} redelivered",
                 grouped(figures.completed),
-                crate::terminal::count(report.load.services.into(), "service", "services"),
-                crate::terminal::count(report.load.instances.into(), "instance", "instances"),
+                dacapo_picture::words::count(report.load.services.into(), "service", "services"),
+                dacapo_picture::words::count(report.load.instances.into(), "instance", "instances"),
                 strong(grouped(report.completed_per_s as u64)),
                 grouped(figures.delivered_again)
             ),

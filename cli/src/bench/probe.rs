@@ -3,10 +3,10 @@
 use std::{fs::File, io::Write as _, path::Path, time::Duration};
 
 use anyhow::Context as _;
+use dacapo_terminal::stopwatch::Stopwatch;
 use hdrhistogram::Histogram;
 
 use super::figures::histogram;
-use crate::stopwatch::Stopwatch;
 
 /// One page, which is the least that a commit of one event writes.
 const BYTES: usize = 4_096;

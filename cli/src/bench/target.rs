@@ -10,9 +10,10 @@ use std::{
 
 use anyhow::{Context as _, ensure};
 use dacapo_backends::postgres::{Address, Postgres};
+use dacapo_terminal::{Terminal, stopwatch::Stopwatch};
 
 use super::arguments::BenchArguments;
-use crate::{production, stopwatch::Stopwatch, store, terminal::Terminal};
+use crate::{production, store};
 
 /// How long a bus may take to be ready, and how often it is asked.
 const READY_TIMEOUT: Duration = Duration::from_secs(120);

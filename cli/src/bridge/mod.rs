@@ -98,8 +98,8 @@ struct Monitoring {
 }
 
 #[cfg(not(feature = "kafka"))]
-pub(crate) fn run(_: &crate::terminal::Terminal, _: &BridgeArguments) -> anyhow::Result<crate::exit::Exit> {
-    Err(crate::exit::Usage::error(
+pub(crate) fn run(_: &dacapo_terminal::Terminal, _: &BridgeArguments) -> anyhow::Result<dacapo_terminal::exit::Exit> {
+    Err(dacapo_terminal::exit::Usage::error(
         "this binary was built without the bridge to Kafka; install one of Dacapo's packages, or run \
          `cargo install --locked --path cli --features kafka` in a clone",
     ))

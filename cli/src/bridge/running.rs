@@ -2,20 +2,23 @@
 
 use dacapo_bridge::{Bridge, Bus, Error, Filled, NewLog, Selection, Settings};
 use dacapo_core::{Data, Event, ServiceName};
-
-use super::{BridgeArguments, Direction, Sides};
-use crate::{
-    client::default_bus,
+use dacapo_picture::words::{count, grouped};
+use dacapo_terminal::{
+    Terminal,
+    arguments::default_bus,
     exit::{Exit, Usage},
     files,
     interrupt::Interrupt,
+    stopwatch::Stopwatch,
+};
+
+use super::{BridgeArguments, Direction, Sides};
+use crate::{
     logging,
     publish::{
         draft::{Draft, Line},
         publisher::Publisher,
     },
-    stopwatch::Stopwatch,
-    terminal::{Terminal, count, grouped},
 };
 
 pub(crate) fn run(terminal: &Terminal, arguments: &BridgeArguments) -> anyhow::Result<Exit> {

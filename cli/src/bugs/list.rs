@@ -1,16 +1,14 @@
 //! `dacapo bugs list`: prints the saved bugs.
 
-use dacapo_core::readable::readable;
-use dacapo_harness::{bugbase::standing::Standing, finding::State};
-use dacapo_sim::{BugBase, bugbase::KnownBug};
-use serde::Serialize;
-
-use super::all;
-use crate::{
-    exit::Exit,
-    sim_command::list_some,
-    terminal::{Terminal, count, faint, strong},
+use dacapo_campaign::bugs::{
+    all,
+    base::{BugBase, KnownBug, standing::Standing},
 };
+use dacapo_core::readable::readable;
+use dacapo_harness::findings::finding::State;
+use dacapo_picture::words::{count, list_some};
+use dacapo_terminal::{Terminal, exit::Exit, faint, strong};
+use serde::Serialize;
 
 /// A bug, for `--json`.
 #[derive(Serialize)]
@@ -20,7 +18,7 @@ pub(super) struct BugLine<'a> {
     seed: u64,
     scenario: &'a str,
     profile: &'a str,
-    engine: dacapo_sim::Engine,
+    engine: dacapo_harness::Engine,
     bug: Option<&'a str>,
     count: u64,
     first_seen: &'a str,
@@ -29,7 +27,7 @@ pub(super) struct BugLine<'a> {
     faults: usize,
     small_operations: Option<usize>,
     small_faults: Option<usize>,
-    minimality: Option<dacapo_sim::Minimality>,
+    minimality: Option<dacapo_harness::Minimality>,
     message: &'a str,
     file: String,
     commit: &'a str,
@@ -78,7 +76,7 @@ pub(super) fn run(terminal: &Terminal, base: &BugBase) -> anyhow::Result<Exit> {
         terminal.line("no failure is saved here");
     }
     for bug in &bugs {
-        let planted = bug.plan.bug.map(|bug| format!(", planted: {bug}")).unwrap_or_default();
+        let planted = bug.plan.bug.map_or_default(|bug| format!(", planted: {bug}"));
         let (line, identity) = (BugLine::new(base, bug), base.occurrence(bug).identity);
         terminal.line(format_args!("{}  {identity}{planted}: {}", strong(&bug.id), line.standing.state.word()));
         let differs = list_some(line.differs.iter().cloned());

@@ -1,37 +1,23 @@
-//! `dacapo bugs`: the failures that were found and saved, called bugs. Each verb has a file of its own; [`save`] saves
-//! what other verbs find.
+//! `dacapo bugs`: the flags of its verbs, and those verbs that only print.
 
-pub(crate) mod fix_check;
 mod list;
-pub(crate) mod merge;
 pub(crate) mod planted;
-mod promote;
-mod recheck;
-mod rerun;
-mod rerun_report;
-pub(crate) mod retrial;
-pub(crate) mod save;
-pub(crate) mod saved_check;
 mod show;
-pub(crate) mod state;
 mod table;
 
+use crate::{arguments::VERSION, sim_command::arguments::Jobs};
+use dacapo_campaign::{
+    bugs::{DIRECTORY, REGRESSIONS, base::saver::Shrinking, bugs_flag, promote, rerun},
+    running::merge::{self, MergeOptions},
+};
 use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand};
-use dacapo_sim::{BugBase, bugbase::KnownBug};
-
-use crate::{
+use dacapo_campaign::bugs::base::BugBase;
+use dacapo_terminal::{
+    Terminal,
     exit::{Exit, Usage},
-    sim_command::quote,
-    terminal::Terminal,
 };
-
-/// Where failures are saved unless `--bugs` names another directory.
-pub(crate) const DIRECTORY: &str = ".dacapo/bugs";
-
-/// Where fixed bugs are promoted to, and where campaigns look for them.
-pub(crate) const REGRESSIONS: &str = "regressions";
 
 /// `bugs`
 #[derive(Debug, Args)]
@@ -50,7 +36,7 @@ pub(crate) enum BugsVerb {
     /// List the saved bugs
     List,
     /// Merge the reports of partitions: one summary, and each bug once
-    Merge(merge::MergeArguments),
+    Merge(MergeArguments),
     /// Measure how many seeds it takes to find each planted bug
     Planted(planted::PlantedArguments),
     /// Print everything that is known about a bug
@@ -59,6 +45,33 @@ pub(crate) enum BugsVerb {
     Rerun(RerunArguments),
     /// Write a fixed bug into a directory of regressions, which campaigns and tests replay
     Promote(PromoteArguments),
+}
+
+/// `bugs merge`
+#[derive(Debug, Clone, Args)]
+#[expect(clippy::struct_excessive_bools, reason = "each is a flag of the command line")]
+pub(crate) struct MergeArguments {
+    /// Directories with the reports of partitions, at any depth; or directories of saved bugs
+    #[arg(value_name = "DIR", required = true)]
+    directories: Vec<PathBuf>,
+    /// Write the report of the whole campaign into this directory, as `sim --report` does
+    #[arg(long, value_name = "DIR")]
+    report: Option<PathBuf>,
+    /// Write the result of the whole campaign as XML, as `sim --junit` does
+    #[arg(long, value_name = "FILE")]
+    junit: Option<PathBuf>,
+    /// Print all counters: faults by kind, checks by property, coverage marks
+    #[arg(short, long = "stats")]
+    verbose: bool,
+    /// End as inconclusive instead of warning, as `sim --strict` does, also if the partitions were not strict
+    #[arg(long)]
+    strict: bool,
+    /// Do not shrink the first failing plan
+    #[arg(long)]
+    no_shrink: bool,
+    /// Shrink every failing plan, not only the first
+    #[arg(long, conflicts_with = "no_shrink")]
+    shrink_all: bool,
 }
 
 /// `bugs show`
@@ -100,32 +113,21 @@ pub(crate) fn run(terminal: &Terminal, arguments: &BugsArguments) -> anyhow::Res
     let base = BugBase::at(directory);
     match &arguments.verb {
         BugsVerb::List => list::run(terminal, &base),
-        BugsVerb::Merge(wanted) => merge::run(terminal, directory, wanted),
+        BugsVerb::Merge(wanted) => {
+            let MergeArguments { directories, report, junit, verbose, strict, no_shrink, shrink_all } = wanted.clone();
+            let (shrinking, jobs) = (Shrinking::of(no_shrink, shrink_all), Jobs::default().count());
+            let options =
+                MergeOptions { directories, report, junit, verbose, strict, shrinking, jobs, version: VERSION };
+            merge::run(terminal, directory, &options)
+        }
         BugsVerb::Show(wanted) => show::run(terminal, &base, wanted, &bugs_flag(directory)),
         BugsVerb::Rerun(_) if arguments.bugs.is_some() && !directory.is_dir() => {
             Err(Usage::error(format!("--bugs: there is no directory {}; correct the path", directory.display())))
         }
-        BugsVerb::Rerun(wanted) => rerun::run(terminal, &base, wanted),
-        BugsVerb::Promote(wanted) => promote::run(terminal, &base, wanted),
+        BugsVerb::Rerun(wanted) => rerun::run(terminal, &base, &wanted.ids),
+        BugsVerb::Promote(PromoteArguments { id, story, mark, to }) => {
+            promote::run(terminal, &base, id, story.as_deref(), mark.as_ref(), to)
+        }
         BugsVerb::Planted(planted) => planted::run(terminal, planted),
     }
-}
-
-/// Looks up a bug by its id.
-pub(crate) fn find_bug(base: &BugBase, id: &str) -> anyhow::Result<KnownBug> {
-    base.get(id).map_err(|error| Usage::error(error.to_string()))
-}
-
-/// Loads all bugs, in the order in which they were found. Unreadable files are reported.
-fn all(terminal: &Terminal, base: &BugBase) -> anyhow::Result<Vec<KnownBug>> {
-    let contents = base.contents()?;
-    for error in &contents.unreadable {
-        terminal.note(error);
-    }
-    Ok(contents.bugs)
-}
-
-/// ` --bugs DIR`, for a command that is printed; nothing for the default directory.
-pub(crate) fn bugs_flag(directory: &Path) -> String {
-    if directory == Path::new(DIRECTORY) { String::new() } else { format!(" --bugs {}", quote(directory.display())) }
 }

@@ -9,27 +9,29 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use clap::{Args, ValueEnum as _, builder::PossibleValue};
 use dacapo_backends::clock::SystemClock;
-use dacapo_core::planted::{BUILT_IN, Bug};
-use dacapo_harness::campaign::workers::Message;
-use dacapo_harness::{
-    campaign::result::{SeedFailure, SeedResult},
-    report::Telling,
+use dacapo_campaign::{
+    output::provenance::Provenance,
+    running::{CampaignConfig, demand_planted_bugs, planted_bug, worker},
+    subject::Subject,
 };
-use dacapo_sim::{Minimality, Plan, RunOptions, ShrinkOptions, shrink};
+use dacapo_core::planted::{BUILT_IN, Bug};
+use dacapo_engines::shrink;
+use dacapo_harness::{
+    Minimality, Plan, RunOptions, ShrinkOptions,
+    campaigns::{
+        result::{SeedFailure, SeedResult},
+        workers::Message,
+    },
+    findings::report::Thoroughness,
+};
+use dacapo_picture::words::count;
+use dacapo_terminal::{
+    Terminal, arguments::duration, exit::Exit, interrupt::Interrupt, shell::quote, stopwatch::Stopwatch, strong,
+};
 use serde::Serialize;
 
 use super::table;
-use crate::{
-    arguments::{EngineName, duration},
-    exit::Exit,
-    interrupt::Interrupt,
-    provenance::Provenance,
-    seed::Seed,
-    sim_command::{CampaignConfig, arguments::Jobs, demand_planted_bugs, planted_bug, quote, worker},
-    stopwatch::Stopwatch,
-    subject::Subject,
-    terminal::{Terminal, count, strong},
-};
+use crate::{arguments::EngineName, sim_command::arguments::Jobs};
 
 /// `bugs planted`
 #[derive(Debug, Args)]
@@ -169,15 +171,15 @@ struct Campaign {
 /// Returns the name of a built-in scenario in which the bug can show.
 fn scenario_for(bug: Bug) -> &'static str {
     match bug {
-        Bug::OldReleaseGetsNewType => crate::rolling_update::NAME,
+        Bug::OldReleaseGetsNewType => dacapo_campaign::subject::built_in::rolling_update::NAME,
         Bug::CallKeyByPlace
         | Bug::CauseByPlace
         | Bug::ConflictIsFinal
         | Bug::CallOutlivesKey
-        | Bug::UntriedRecordOutlivesTerm => crate::renewals::NAME,
-        Bug::MoveForgetsLateEvents => crate::moving_consumer::NAME,
+        | Bug::UntriedRecordOutlivesTerm => dacapo_campaign::subject::built_in::renewals::NAME,
+        Bug::MoveForgetsLateEvents => dacapo_campaign::subject::built_in::moving_consumer::NAME,
         Bug::OwnedLanesFirst | Bug::LanesReadAhead | Bug::TimerOutlivesCancel | Bug::TimerFiresEarly => {
-            crate::subscriptions::NAME
+            dacapo_campaign::subject::built_in::subscriptions::NAME
         }
         _ => "bank",
     }
@@ -192,14 +194,14 @@ fn run_campaigns(arguments: &PlantedArguments, bug: Bug, interrupt: &Interrupt) 
         named => named,
     };
     let needed = match bug {
-        Bug::FollowerSkipsLateCompletions => dacapo_sim::Profile::named("follower"),
-        _ => dacapo_harness::cluster::profile_for(bug),
+        Bug::FollowerSkipsLateCompletions => dacapo_harness::Profile::named("follower"),
+        _ => dacapo_harness::plans::cluster::profile_for(bug),
     };
     let needed = needed.filter(|_| arguments.profile == "swarm");
     let profile = needed.as_ref().map_or(&arguments.profile, |needed| &needed.name);
     let config = CampaignConfig {
         engines: arguments.engine.engines(),
-        telling: Telling::Brief,
+        telling: Thoroughness::Brief,
         ..CampaignConfig::new(&Subject::parse(scenario)?, profile, Some(bug.name()), false)?
     }
     .fit_engines()?;

@@ -1,17 +1,18 @@
 //! `dacapo bugs show`: prints everything that is known about one saved bug.
 
-use dacapo_harness::campaign::result::explained;
-use dacapo_sim::{BugBase, bugbase::KnownBug};
-
-use super::{ShowArguments, find_bug, fix_check, list::BugLine};
-use crate::{
-    diagnose::plan_text,
-    exit::Exit,
-    report::Wording,
-    sim_command::{print_violation, program},
+use dacapo_campaign::{
+    bugs::{
+        base::{BugBase, KnownBug},
+        find_bug, fix_check,
+    },
+    report::{Wording, plan_text, terminal::print_violation},
     subject::Subject,
-    terminal::{Terminal, bad, count, strong},
 };
+use dacapo_harness::campaigns::result::explained;
+use dacapo_picture::words::count;
+use dacapo_terminal::{Terminal, bad, exit::Exit, shell::program, strong};
+
+use super::{ShowArguments, list::BugLine};
 
 /// `flag` is the ` --bugs DIR` that printed commands need, or empty.
 pub(super) fn run(terminal: &Terminal, base: &BugBase, arguments: &ShowArguments, flag: &str) -> anyhow::Result<Exit> {
@@ -56,7 +57,7 @@ pub(super) fn run(terminal: &Terminal, base: &BugBase, arguments: &ShowArguments
         _ => "",
     };
     let is_drawn = !bug.plan.has_trial();
-    let profile = if is_drawn { format!(", profile {}", &bug.plan.profile) } else { String::new() };
+    let profile = if is_drawn { format!(", profile {}", bug.plan.profile) } else { String::new() };
     let (commit, version) = (&bug.provenance.commit, &bug.provenance.version);
     terminal.status("code", format_args!("commit {commit}{clean}, version {version}{profile}"));
     terminal.status("file", base.path(&bug).display());
@@ -67,7 +68,7 @@ pub(super) fn run(terminal: &Terminal, base: &BugBase, arguments: &ShowArguments
 /// Runs the plan and prints its result, since what is stored may be out of date.
 fn print_current(terminal: &Terminal, base: &BugBase, bug: &KnownBug) -> anyhow::Result<()> {
     let subject = Subject::parse(&bug.scenario)?
-        .with_images(crate::programs::ImageChoice::pinned(bug.plan.details.images.clone()));
+        .with_images(dacapo_campaign::subject::programs::ImageChoice::pinned(bug.plan.details.images.clone()));
     if !subject.images().is_empty() {
         terminal.aside("note: this runs the images that it was found with; `dacapo bugs rerun` tries today's");
     }

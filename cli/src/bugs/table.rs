@@ -2,13 +2,11 @@
 
 use std::fmt::Write as _;
 
-use dacapo_sim::Minimality;
+use dacapo_campaign::output::provenance::Provenance;
+use dacapo_harness::Minimality;
+use dacapo_terminal::{Terminal, bad, good, span};
 
 use super::planted::Row;
-use crate::{
-    provenance::Provenance,
-    terminal::{Terminal, bad, good, span},
-};
 
 /// Before the table in benches/planted/README.md.
 pub(crate) const BEGIN: &str = "<!-- planted bugs: begin -->";

@@ -9,9 +9,9 @@ use dacapo_backends::location;
 use dacapo_check::{Checker, Error, Monitor, Rules, Source};
 use dacapo_core::{digest::digest_of, text_file};
 use dacapo_service::lua::{LuaSettings, LuaWorkload, Script};
+use dacapo_terminal::{Terminal, exit::Usage};
 
 use super::cli_error;
-use crate::{exit::Usage, terminal::Terminal};
 
 const CACHES: &str = ".dacapo/check";
 
@@ -46,7 +46,7 @@ impl Check {
         }
         let (rules, first_source) = (file.read().map_err(Usage::error)?, source()?);
         let cache = Path::new(CACHES).join(format!("{:016x}.db", digest_of(0, &(path::absolute(path)?, log))));
-        let why = match dacapo_harness::secrets::create_directory(CACHES) {
+        let why = match dacapo_harness::plans::secrets::create_directory(CACHES) {
             Err(error) => error.to_string(),
             Ok(()) => match Checker::open(rules, first_source, Some(&cache)) {
                 Err(Error::Cache(why)) => why,

@@ -4,15 +4,16 @@ use std::{net::SocketAddr, sync::Arc, time::Duration};
 
 use dacapo_check::{Error, Monitor, News};
 use dacapo_core::store::StoreError;
+use dacapo_terminal::{
+    Terminal,
+    exit::{Exit, Usage},
+    interrupt::Interrupt,
+    strong,
+};
 use serde_json::json;
 
 use super::cli_error;
-use crate::{
-    exit::{Exit, Usage},
-    interrupt::Interrupt,
-    production,
-    terminal::{Terminal, strong},
-};
+use crate::production;
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 

@@ -14,15 +14,13 @@ use dacapo_picture::{calendar, words::grouped};
 use tracing::subscriber::{NoSubscriber, with_default};
 
 pub(crate) use self::file::Check;
-use crate::{
-    arguments::address,
-    client::ClientArguments,
+use dacapo_terminal::{
+    Terminal,
     exit::{Exit, Usage},
     stopwatch::Stopwatch,
-    store,
-    terminal::Terminal,
-    why,
 };
+
+use crate::{arguments::address, client::ClientArguments, store, why};
 
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
 /// At most this many parked keys of a service are printed, so that the verdict stays on the screen.

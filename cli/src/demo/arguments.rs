@@ -3,12 +3,11 @@
 use std::{net::SocketAddr, path::PathBuf};
 
 use clap::Args;
+use dacapo_campaign::seed::Seed;
+use dacapo_terminal::arguments::duration;
 
 use super::bus::RunningArguments;
-use crate::{
-    arguments::{address, duration},
-    seed::Seed,
-};
+use crate::arguments::address;
 
 /// `demo`
 #[derive(Debug, Args)]

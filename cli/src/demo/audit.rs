@@ -17,12 +17,12 @@ use dacapo_core::{
     store::{Commit, Query},
     trace::{Record, What},
 };
+use dacapo_picture::words::{count, grouped};
 use dacapo_properties::Property;
 use dacapo_service::Client;
+use dacapo_terminal::{Terminal, bad, good};
 use serde::{Deserialize, Serialize};
 use tokio::time::{sleep, timeout};
-
-use crate::terminal::{Terminal, bad, count, good, grouped};
 
 /// The event types that the audit reads.
 const TYPES: [&str; 7] = [

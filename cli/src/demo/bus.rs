@@ -15,12 +15,12 @@ use dacapo_backends::{
 };
 use dacapo_core::access::Secret;
 use dacapo_service::{Client, driver::BusConnect};
+use dacapo_terminal::exit::Usage;
 use tokio::task::JoinHandle;
 
 use super::DemoArguments;
 use crate::{
     client::ClientArguments,
-    exit::Usage,
     production, serve,
     settings::{self, SettingArguments},
     store,

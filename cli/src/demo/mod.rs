@@ -28,14 +28,11 @@ use tokio::{
 };
 
 pub(crate) use self::arguments::DemoArguments;
+use dacapo_picture::words::count;
+use dacapo_terminal::{Terminal, exit::Exit, faint, interrupt::Interrupt, label, strong};
+
 use self::{audit::Audit, bus::DemoBus, chaos::Chaos, instances::Instances, page::BankPage};
-use crate::{
-    exit::Exit,
-    interrupt::Interrupt,
-    logging, production,
-    terminal::{Terminal, count, faint, label, strong},
-    view,
-};
+use crate::{logging, production, view};
 
 /// The width of the label column.
 const WIDTH: usize = 14;

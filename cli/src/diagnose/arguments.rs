@@ -3,14 +3,14 @@
 use std::{path::PathBuf, time::Duration};
 
 use clap::Args;
-use dacapo_sim::Engine;
+use dacapo_campaign::{bugs::DIRECTORY, subject::Subject};
+use dacapo_harness::Engine;
+use dacapo_terminal::arguments::duration;
 
 use super::plan_argument::NamedPlan;
 use crate::{
-    arguments::{EngineName, duration},
-    bugs::DIRECTORY,
+    arguments::EngineName,
     sim_command::arguments::{Jobs, RunArguments},
-    subject::Subject,
 };
 
 /// A plan on the command line, and how to run it.
@@ -73,7 +73,7 @@ pub(crate) struct BlameArguments {
     #[arg(long, value_name = "DURATION", value_parser = duration, default_value = "60s")]
     pub(crate) time: Duration,
     /// How many random continuations to run from each step
-    #[arg(long, value_name = "N", default_value_t = dacapo_sim::blame::SAMPLES, value_parser = clap::value_parser!(u64).range(1..=10_000))]
+    #[arg(long, value_name = "N", default_value_t = dacapo_campaign::blame::SAMPLES, value_parser = clap::value_parser!(u64).range(1..=10_000))]
     pub(crate) samples: u64,
     #[command(flatten)]
     pub(crate) jobs: Jobs,

@@ -3,27 +3,36 @@
 
 use std::{path::Path, sync::Arc};
 
+use dacapo_campaign::{
+    blame::{Blame, BlameError, BlameOptions, Certainty, Share, blame as blame_plan},
+    bugs::base::KnownBug,
+    output::record,
+    report::terminal::print_violation,
+};
 use dacapo_core::{
     Timestamp, narrate,
     trace::{Fingerprint, Record, What},
 };
 use dacapo_harness::{
-    blame as blame_plan,
-    campaign::result::{SeedResult, explained},
+    Plan, RunOptions,
+    campaigns::result::{SeedResult, explained},
 };
-use dacapo_picture::run::{Blamed, Run};
-use dacapo_sim::{Blame, BlameError, BlameOptions, Plan, RunOptions, Share, blame::Certainty, bugbase::KnownBug};
+use dacapo_picture::{
+    run::{Blamed, Run},
+    words::count,
+};
+use dacapo_terminal::{
+    Terminal,
+    exit::{Exit, Usage},
+    good,
+    interrupt::SearchClock,
+    span,
+    stopwatch::Stopwatch,
+    strong,
+};
 use serde::Serialize;
 
 use super::{arguments::BlameArguments, is_undecided};
-use crate::{
-    exit::{Exit, Usage},
-    interrupt::SearchClock,
-    sim_command::{print_violation, record_line},
-    stopwatch::Stopwatch,
-    terminal::{Terminal, count, good, span, strong},
-    view::record,
-};
 
 /// A share of failing continuations, for `--json`.
 #[derive(Serialize)]
@@ -68,7 +77,7 @@ pub(crate) fn run(terminal: &Terminal, arguments: &BlameArguments) -> anyhow::Re
     // Use the same plan as `replay`, so that the step numbers match those that it prints.
     let saved = if arguments.as_found { named.plan } else { named.smallest() };
     let runner = subject.runner()?;
-    let plan = &super::old_plan::choose(terminal, &*runner, saved, known.as_ref(), engine).plan;
+    let plan = &dacapo_campaign::bugs::old_plan::choose(terminal, &*runner, saved, known.as_ref(), engine).plan;
     let time = Arc::new(SearchClock::begin()?);
     if is_undecided(terminal, &*runner, plan, engine)? {
         return Ok(Exit::Inconclusive);
@@ -167,7 +176,7 @@ fn blamed_record(blame: &Blame) -> Option<&Record> {
 fn print_report(terminal: &Terminal, blame: &Blame, wall_s: f64) {
     for record in &blame.around {
         let mark = if record.step == blame.step { ">" } else { " " };
-        terminal.item(format_args!("{mark}{}", record_line(record)));
+        terminal.item(format_args!("{mark}{}", dacapo_core::narrate::line(record)));
     }
     terminal.line("");
     for (label, share, step) in [("before", blame.before, blame.before_step), ("after", blame.after, blame.step)] {

@@ -5,17 +5,11 @@
 
 pub(crate) mod arguments;
 pub(crate) mod blame;
-pub(crate) mod old_plan;
 pub(crate) mod plan_argument;
-pub(crate) mod plan_text;
 pub(crate) mod shrink;
 
-use dacapo_harness::{Engine, Plan, RunOptions, Runner, engine::phases::BEYOND_LIMITS};
-
-use crate::{
-    exit::Usage,
-    terminal::{Terminal, bad},
-};
+use dacapo_harness::{Engine, Plan, RunOptions, Runner, runs::engine::phases::BEYOND_LIMITS};
+use dacapo_terminal::{Terminal, bad, exit::Usage};
 
 /// Runs a plan, and reports if it hits a limit of the simulator, in which case there is no failure to examine.
 fn is_undecided(terminal: &Terminal, runner: &dyn Runner, plan: &Plan, engine: Engine) -> anyhow::Result<bool> {

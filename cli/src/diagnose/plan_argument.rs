@@ -2,23 +2,19 @@
 
 use std::path::Path;
 
-use dacapo_picture::run::Run;
-use dacapo_sim::{
-    BugBase, Engine, Engines, Plan, PlanError,
-    bugbase::{self, KnownBug},
+use dacapo_campaign::{
+    bugs::base::{self as bugbase, BugBase, KnownBug},
+    output::{failed_seeds::SeedRun, repeat},
+    running::{CampaignConfig, planted_bug},
+    seed::Seed,
+    subject::Subject,
 };
+use dacapo_harness::{Engine, Engines, Plan, PlanError};
+use dacapo_picture::run::Run;
+use dacapo_terminal::{Terminal, exit::Usage, files};
 
 use super::arguments::PlanArguments;
-use crate::{
-    bugs,
-    exit::Usage,
-    files,
-    seed::Seed,
-    sim_command::{CampaignConfig, failed_seeds::SeedRun, planted_bug, repeat},
-    subject::Subject,
-    terminal::Terminal,
-    view::export::locate,
-};
+use crate::view::export::locate;
 
 /// The plan that was named.
 #[derive(Debug)]
@@ -89,7 +85,7 @@ impl PlanArguments {
     fn load_saved(&self, terminal: &Terminal, not_seed: &str) -> anyhow::Result<NamedPlan> {
         let path = Path::new(&self.what);
         if bugbase::is_id(&self.what) {
-            return Ok(from_bug(bugs::find_bug(&BugBase::at(&self.bugs), &self.what)?));
+            return Ok(from_bug(dacapo_campaign::bugs::find_bug(&BugBase::at(&self.bugs), &self.what)?));
         }
         if path.is_file() {
             // Restores the metadata that the files beside the plan have lost in a download.

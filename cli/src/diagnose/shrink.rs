@@ -7,29 +7,37 @@ use std::{
 };
 
 use anyhow::Context as _;
-use dacapo_harness::{
-    Engine, PlanError, Runner,
-    campaign::detailed::DetailedRun,
-    report::Telling,
-    shrink::{Kinds, Watch, budget_for, shrink_run},
+use dacapo_campaign::{
+    bugs::{
+        base::{BugBase, KnownBug, Small},
+        fix_check::Changes,
+    },
+    output::commands::engine_flag,
+    report::{plan_text, terminal::print_violation},
+    subject::{Subject, accepted},
 };
-use dacapo_sim::{
-    BugBase, Engines, Minimality, Plan, RunOptions, ShrinkError, ShrinkOptions, Shrunk,
-    bugbase::{KnownBug, Small},
+use dacapo_harness::{
+    Engine, Engines, Minimality, Plan, PlanError, RunOptions, Runner, ShrinkError, ShrinkOptions, Shrunk,
+    campaigns::{
+        detailed::DetailedRun,
+        shrink::{Watch, budget_for, shrink_run},
+    },
+    findings::{finding::kinds::Kinds, report::Thoroughness},
+};
+use dacapo_picture::words::count;
+use dacapo_terminal::{
+    Terminal,
+    exit::{Exit, Usage},
+    good,
+    interrupt::SearchClock,
+    shell::{program, quote},
+    span,
+    stopwatch::Stopwatch,
+    strong,
 };
 use serde::Serialize;
 
-use super::{arguments::ShrinkArguments, plan_text, print_undecided};
-use crate::{
-    bugs,
-    bugs::fix_check::Changes,
-    exit::{Exit, Usage},
-    interrupt::SearchClock,
-    sim_command::{accepted, engine_flag, print_violation, program, quote},
-    stopwatch::Stopwatch,
-    subject::Subject,
-    terminal::{Terminal, count, good, span, strong},
-};
+use super::{arguments::ShrinkArguments, print_undecided};
 
 /// Shrinking takes at least this many runs: of one candidate, of the result, and for its story.
 const RUNS_MIN: u32 = 3;
@@ -60,7 +68,9 @@ pub(crate) fn run(terminal: &Terminal, arguments: &ShrinkArguments) -> anyhow::R
     let (subject, named) = arguments.plan.find(terminal)?;
     let engine = arguments.plan.engine(&subject, &named);
     let runner = subject.runner()?;
-    let full = &super::old_plan::choose(terminal, &*runner, named.plan.clone(), named.known.as_ref(), engine).plan;
+    let full =
+        &dacapo_campaign::bugs::old_plan::choose(terminal, &*runner, named.plan.clone(), named.known.as_ref(), engine)
+            .plan;
     let time = Arc::new(SearchClock::begin()?);
     // The saved bug keeps the result only if this is its very plan and engine.
     let known = named.known.as_ref().filter(|bug| bug.engine == engine && bug.plan == *full);
@@ -113,7 +123,7 @@ pub(crate) fn run(terminal: &Terminal, arguments: &ShrinkArguments) -> anyhow::R
     };
     let wall_s = watch.elapsed().as_secs_f64();
     let file = save(arguments, &subject, known, &shrunk)?;
-    let telling = if has_time_for(STORY_RUNS_MAX) { Telling::Story } else { Telling::OneRun };
+    let telling = if has_time_for(STORY_RUNS_MAX) { Thoroughness::Story } else { Thoroughness::OneRun };
     let result = DetailedRun::of(&*runner, &shrunk.plan, engine, telling)
         .map_err(|error| Usage::error(error.to_string()))?
         .result;
@@ -126,7 +136,7 @@ pub(crate) fn run(terminal: &Terminal, arguments: &ShrinkArguments) -> anyhow::R
             let flag = engine_flag(&subject, engine, Engines::of_plan(full));
             format!("{}{flag}", quote(file.display()))
         }
-        (None, Some(bug)) => format!("{}{}", bug.id, bugs::bugs_flag(&arguments.plan.bugs)),
+        (None, Some(bug)) => format!("{}{}", bug.id, dacapo_campaign::bugs::bugs_flag(&arguments.plan.bugs)),
         (None, None) => unreachable!("without a saved bug, the plan is written to a file"),
     };
     for (label, line) in advice {
@@ -164,12 +174,12 @@ fn first_run(
     // `Kinds` tells whether two violations are the same kind of failure.
     let kinds = Kinds::in_plans(runner.scenario(), &[full]);
     if let Some(bug @ KnownBug { small: Some(Small { minimality: Minimality::TimeRanOut, plan }), .. }) = known
-        && let Ok(run) = DetailedRun::of(runner, plan, engine, Telling::OneRun)
+        && let Ok(run) = DetailedRun::of(runner, plan, engine, Thoroughness::OneRun)
         && run.outcome.violation.as_deref().is_some_and(|now| kinds.is(&kinds.of(&bug.property, &bug.message), now))
     {
         return Ok(run);
     }
-    DetailedRun::of(runner, full, engine, Telling::OneRun)
+    DetailedRun::of(runner, full, engine, Thoroughness::OneRun)
 }
 
 /// Saves the plan in the file of `--out`, and with the bug if it is a saved one; without either, in `.dacapo/`.
@@ -199,7 +209,7 @@ fn save(
         }
     };
     let directory = out.parent().unwrap_or(Path::new(""));
-    dacapo_harness::secrets::create_directory(directory)
+    dacapo_harness::plans::secrets::create_directory(directory)
         .and_then(|()| fs::write(&out, shrunk.plan.to_json()))
         .with_context(|| format!("cannot write the smallest plan to {}", out.display()))?;
     Ok(Some(out))

@@ -8,9 +8,10 @@ use dacapo_backends::{
     postgres::{Address, Postgres, Server},
 };
 use dacapo_core::{hooks::Clock as _, store::StoreError};
+use dacapo_picture::words::count;
 
 use super::{Finding, Health};
-use crate::{production, settings::Settings, store, terminal::count};
+use crate::{production, settings::Settings, store};
 
 /// One segment of the write-ahead log. A replica that is further behind takes a while to be promoted.
 const LAG_BYTES_WARN: u64 = 16 << 20;

@@ -6,10 +6,11 @@ use std::{
     path::{Path, PathBuf},
 };
 
+use dacapo_terminal::stopwatch::Stopwatch;
 use rustix::fs::statvfs;
 
 use super::{Finding, Health};
-use crate::{settings::Settings, stopwatch::Stopwatch};
+use crate::settings::Settings;
 
 /// How many writes are timed; the median is stable even if the disk is in use.
 const PROBES: usize = 50;

@@ -10,20 +10,21 @@ mod simulator;
 mod store;
 
 use dacapo_backends::{clock::SystemClock, location, server::Room};
+use dacapo_campaign::{
+    output::provenance::Provenance,
+    running::{CampaignConfig, run_seed},
+    seed::Seed,
+    subject::Subject,
+};
 use dacapo_core::{WallTime, hooks::Clock as _, planted};
 use dacapo_harness::Tester;
 use dacapo_picture::calendar;
+use dacapo_terminal::{Terminal, bad, exit::Exit, faint, good, strong};
 use serde::Serialize;
 
 use crate::{
     arguments::{DoctorArguments, VERSION},
-    exit::Exit,
-    provenance::Provenance,
-    seed::Seed,
     settings::{self, Origin, SettingValue, Settings},
-    sim_command::{CampaignConfig, run_seed},
-    subject::Subject,
-    terminal::{Terminal, bad, faint, good, strong},
 };
 
 /// The year 2025: an earlier time means that the clock was never set.

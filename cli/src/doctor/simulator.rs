@@ -1,7 +1,9 @@
 //! Checks whether this machine can simulate programs, and get their images. A bus needs neither, so a failure only warns.
 
+use dacapo_campaign::subject::programs;
+
 use super::{Finding, Health};
-use crate::{programs, settings::Settings};
+use crate::settings::Settings;
 
 pub(super) fn check_programs(_: &Settings) -> Finding {
     // The result tells whether seccomp filters are allowed.

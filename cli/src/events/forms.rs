@@ -1,16 +1,14 @@
 //! `dacapo events --forms`: lists every *form*, which is a set of fields that events of one type were written with.
 
 use dacapo_core::store::Query;
+use dacapo_picture::words::{count, grouped};
 use dacapo_reporting::{
     filter::Filter,
     forms::{FORMS_MAX, Forms},
 };
+use dacapo_terminal::{Terminal, exit::Exit, faint, strong};
 
 use super::source::Source;
-use crate::{
-    exit::Exit,
-    terminal::{Terminal, count, faint, grouped, strong},
-};
 
 /// Prints the forms by type, the oldest first.
 pub(super) async fn list(

@@ -10,7 +10,7 @@ mod source;
 use std::{collections::BTreeSet, fmt::Write as _, sync::Arc, time::Duration};
 
 use dacapo_core::{Event, EventId, Position, WallTime, store::Query};
-use dacapo_picture::calendar;
+use dacapo_picture::{calendar, words::count};
 use dacapo_reporting::{
     filter::{EventOutcomes, Filter},
     graph::Graph,
@@ -18,14 +18,15 @@ use dacapo_reporting::{
     tree,
 };
 use dacapo_service::{Client, client::Followed};
+use dacapo_terminal::{
+    Terminal,
+    exit::{Exit, Usage},
+    faint,
+    interrupt::Interrupt,
+};
 use source::Source;
 
-use crate::{
-    arguments::EventsArguments,
-    exit::{Exit, Usage},
-    interrupt::Interrupt,
-    terminal::{Terminal, count, faint},
-};
+use crate::arguments::EventsArguments;
 
 /// How often `--follow` asks for new events: soon enough for people, and little load for a disk.
 const POLL_INTERVAL: Duration = Duration::from_millis(300);

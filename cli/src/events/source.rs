@@ -11,9 +11,10 @@ use dacapo_reporting::{
     log::{BeyondEnd, Log},
 };
 use dacapo_service::{Client, ClientError, Method};
+use dacapo_terminal::exit::Usage;
 use serde_json::Value;
 
-use crate::{arguments::EventsArguments, exit::Usage, store};
+use crate::{arguments::EventsArguments, store};
 
 /// One page of a query's result.
 #[derive(Debug)]
@@ -68,7 +69,7 @@ impl Source {
         }
         if filter.needs_first() {
             let first = self.read_page(&Query { limit: 1, ..Query::default() }).await?;
-            filter.resolve(first.events.first().map(|event| event.time).unwrap_or_default());
+            filter.resolve(first.events.first().map_or_default(|event| event.time));
         }
         Ok(filter)
     }

@@ -7,14 +7,17 @@ use dacapo_core::{
     EventType, Key,
     personal::{Change, Findings, Place, Rule},
 };
+use dacapo_picture::words::count;
+use dacapo_terminal::{
+    Terminal, bad,
+    exit::{Exit, Usage},
+    good,
+    shell::quote,
+    strong,
+};
 use serde_json::json;
 
 use self::target::{Target, TargetArguments};
-use crate::{
-    exit::{Exit, Usage},
-    sim_command::quote,
-    terminal::{Terminal, bad, count, good, strong},
-};
 
 /// At most this many locations of values are printed for people. `--json` has all that the search returns.
 const PLACES_SHOWN: usize = 40;
@@ -150,7 +153,7 @@ fn describe(rule: &Rule) -> String {
 /// The command that declares a rule for all keys.
 fn command_for(rule: &Rule) -> String {
     let fields: Vec<String> = rule.fields.iter().map(quote).collect();
-    let about = rule.about.as_ref().map(|about| format!(" --about {}", quote(about))).unwrap_or_default();
+    let about = rule.about.as_ref().map_or_default(|about| format!(" --about {}", quote(about)));
     format!("dacapo personal {} {}{about}", quote(&rule.event_type), fields.join(" "))
 }
 

@@ -22,6 +22,7 @@ use dacapo_core::{
     store::{Cleaning, Reader as _, Store as _},
 };
 use dacapo_service::{Client, Method};
+use dacapo_terminal::exit::Usage;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use tokio::runtime::Runtime;
@@ -29,7 +30,6 @@ use tokio::runtime::Runtime;
 use crate::{
     administer::cli_error,
     client::ClientArguments,
-    exit::Usage,
     store,
     wrong_store::{self, Creation},
 };
@@ -37,7 +37,7 @@ use crate::{
 #[derive(Debug, Args)]
 pub(super) struct TargetArguments {
     /// The address of the bus, or several with commas; `DACAPO_BUS` sets the default
-    #[arg(long, value_name = "URL", default_value_t = crate::client::default_bus("http"))]
+    #[arg(long, value_name = "URL", default_value_t = dacapo_terminal::arguments::default_bus("http"))]
     bus: String,
     /// Instead of a bus, a store's file that no bus is using
     #[arg(long, value_name = "FILE", conflicts_with = "bus")]

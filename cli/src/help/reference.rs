@@ -6,9 +6,10 @@
 use std::{collections::BTreeMap, env, fs, path::Path};
 
 use clap::{Arg, Command, CommandFactory as _};
+use dacapo_terminal::arguments::default_bus;
 
 use super::{GROUPS, full_layout};
-use crate::{arguments::Arguments, client::default_bus};
+use crate::arguments::Arguments;
 
 const PAGE: &str = "docs/reference/commands.md";
 const REWRITE_CMD: &str = "DACAPO_UPDATE_README=1 tools/test dacapo help::reference";

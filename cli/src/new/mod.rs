@@ -5,12 +5,13 @@ use std::{fs, path::Path};
 use anyhow::Context as _;
 use clap::ValueEnum;
 use dacapo_core::ServiceName;
-
-use crate::{
-    arguments::{NewArguments, NewWhat},
+use dacapo_terminal::{
+    Terminal,
     exit::{Exit, Usage},
-    terminal::{Terminal, strong},
+    strong,
 };
+
+use crate::arguments::{NewArguments, NewWhat};
 
 /// The template of a Lua service, as `(path, content)` pairs. `NAME` in both is replaced by the service's name.
 const LUA_SERVICE: &[(&str, &str)] = &[

@@ -16,8 +16,7 @@ use dacapo_service::{
     lua::{LuaService, LuaSettings, Meaning, Script},
     past::{Code, PastError},
 };
-
-use crate::exit::Usage;
+use dacapo_terminal::exit::Usage;
 
 /// The part of `--help` that explains how to write a moment.
 const MOMENTS: &str = "\

@@ -6,8 +6,7 @@ use dacapo_core::{
     store::{Reader, StoreError},
 };
 use dacapo_picture::calendar;
-
-use crate::terminal::Terminal;
+use dacapo_terminal::Terminal;
 
 /// Prints a line if requests of this log have expired.
 pub(super) fn print_of(terminal: &Terminal, log: &mut dyn Reader) -> Result<(), StoreError> {

@@ -10,20 +10,15 @@ use std::{
 
 use anyhow::Context as _;
 use clap::Args;
+use dacapo_campaign::subject::{
+    Subject,
+    recorded::{Excerpt, Wanted, base_scenario},
+};
 use dacapo_core::{digest::digest_of, moment::Moment};
-use dacapo_harness::lua::intern;
-use dacapo_properties::Scenario;
-use dacapo_sim::{
-    lua::LuaScenario,
-    recorded::{Excerpt, Recorded, Wanted},
-};
+use dacapo_picture::words::count;
+use dacapo_terminal::{Terminal, files};
 
-use super::{cli_error, open, usage};
-use crate::{
-    files,
-    subject::Subject,
-    terminal::{Terminal, count},
-};
+use super::{cli_error, open};
 
 const EXCERPTS_DIRECTORY: &str = ".dacapo/excerpts";
 
@@ -58,7 +53,7 @@ impl FromArguments {
         let file = format!("{EXCERPTS_DIRECTORY}/{:016x}.json", digest_of(0, &text));
         // The file is replaced atomically, because another campaign may be reading the same excerpt.
         let temporary = format!("{file}.{}", std::process::id());
-        dacapo_harness::secrets::create_directory(EXCERPTS_DIRECTORY)
+        dacapo_harness::plans::secrets::create_directory(EXCERPTS_DIRECTORY)
             .and_then(|()| files::write_like(store, Path::new(&temporary), &text))
             .and_then(|()| fs::rename(&temporary, &file))
             .with_context(|| format!("cannot write {file}; use a working directory that you may write to"))?;
@@ -75,17 +70,4 @@ impl FromArguments {
         }
         Ok(Subject::Recorded { excerpt: file.into(), of: Box::new(subject) })
     }
-}
-
-/// Builds the scenario `name`, which sends the recorded requests in `file` to the services of `subject`.
-pub(crate) fn scenario(name: &str, file: &Path, subject: &Subject) -> anyhow::Result<Box<dyn Scenario>> {
-    let excerpt = serde_json::from_str(&files::read(file, "the recorded requests")?).map_err(|error| {
-        usage(format!("{} is no excerpt of a log: {error}; take it anew with `sim --from`", file.display()))
-    })?;
-    Ok(Box::new(Recorded::new(intern(name), base_scenario(subject)?, excerpt).map_err(cli_error)?))
-}
-
-fn base_scenario(subject: &Subject) -> anyhow::Result<Box<dyn Scenario>> {
-    let Subject::Scripts { services, workload } = subject else { return subject.scenario() };
-    Ok(Box::new(LuaScenario::without_requests(services, workload.as_deref()).map_err(usage)?))
 }

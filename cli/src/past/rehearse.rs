@@ -7,14 +7,11 @@ use std::{
 
 use clap::Args;
 use dacapo_core::moment::Moment;
+use dacapo_picture::words::{count, grouped};
 use dacapo_service::past::{Accepted, Rehearsed, Verdict};
+use dacapo_terminal::{Terminal, bad, exit::Exit, files, good, strong};
 
 use super::{LANGUAGES, MOMENTS, PastArguments, cli_error, open, usage};
-use crate::{
-    exit::Exit,
-    files,
-    terminal::{Terminal, bad, count, good, grouped, strong},
-};
 
 /// `rehearse`
 #[derive(Debug, Args)]

@@ -6,13 +6,10 @@ use clap::Args;
 use dacapo_core::{Event, Key, Version, moment::Moment, readable::readable};
 use dacapo_picture::calendar;
 use dacapo_service::past::{EachStep, StateAt, changes};
+use dacapo_terminal::{Terminal, exit::Exit, faint, strong};
 use serde_json::{Value, json};
 
 use super::{LANGUAGES, MOMENTS, PastArguments, cli_error, open, usage};
-use crate::{
-    exit::Exit,
-    terminal::{Terminal, faint, strong},
-};
 
 /// `state`
 #[derive(Debug, Args)]
@@ -56,7 +53,7 @@ pub(crate) fn run(terminal: &Terminal, arguments: &StateArguments) -> anyhow::Re
         return Err(usage(format!("{key} has no event, and {service} holds nothing under that name; check the key")));
     }
     terminal.object("state", &result);
-    let time = time.map(|time| format!(" ({})", calendar::show(time))).unwrap_or_default();
+    let time = time.map_or_default(|time| format!(" ({})", calendar::show(time)));
     terminal.line(format_args!(
         "{} at position {position}{time}, by code {code} of {service}",
         strong(format_args!("{key}@{version}"))

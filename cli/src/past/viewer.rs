@@ -3,12 +3,12 @@
 use std::{collections::BTreeMap, path::Path, sync::Arc};
 
 use dacapo_core::{Key, Position, moment::Moment, store::Reader};
+use dacapo_engines::lua::{LuaScenarioError, scripts_in};
 use dacapo_reporting::code::{Finding, Held, Rehearsal, ServiceCode, Services};
 use dacapo_service::{
     lua::{LuaService, LuaSettings, ScriptError},
     past::{self, Accepted, Code, EachStep, Verdict, changes},
 };
-use dacapo_sim::lua::{LuaScenarioError, scripts_in};
 use serde_json::Value;
 
 use super::usage;

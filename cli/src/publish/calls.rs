@@ -3,15 +3,13 @@
 use std::{fs::File, path::Path};
 
 use dacapo_core::{WallTime, bookkeeping::CALL_REQUESTED};
+use dacapo_terminal::Terminal;
 
 use super::{
     draft::{Draft, Line},
     lines::Lines,
 };
-use crate::{
-    old_calls::{Calls, RISK},
-    terminal::Terminal,
-};
+use crate::old_calls::{Calls, RISK};
 
 /// Prints that warning at most once.
 #[derive(Default)]

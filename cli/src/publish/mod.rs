@@ -21,6 +21,14 @@ use std::{
 
 use clap::Args;
 use dacapo_core::{Source, system};
+use dacapo_picture::words::grouped;
+use dacapo_terminal::{
+    Terminal,
+    arguments::default_bus,
+    exit::{Exit, Usage},
+    interrupt::Interrupt,
+    stopwatch::Stopwatch,
+};
 
 use self::{
     calls::CallWarning,
@@ -29,13 +37,7 @@ use self::{
     order::OrderChecker,
     publisher::Publisher,
 };
-use crate::{
-    client::{ClientArguments, default_bus},
-    exit::{Exit, Usage},
-    interrupt::Interrupt,
-    stopwatch::Stopwatch,
-    terminal::{Terminal, grouped},
-};
+use crate::client::ClientArguments;
 
 /// A batch is sent when it reaches either of these sizes, or when no further line arrives within `LINGER`.
 const BATCH_EVENTS: usize = 500;

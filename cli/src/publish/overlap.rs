@@ -7,13 +7,13 @@ use std::{fs::File, path::Path};
 
 use dacapo_core::{EventId, Position, Source, store::Query};
 use dacapo_service::Client;
+use dacapo_terminal::exit::Usage;
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 
 use super::{
     draft::{Draft, derive_id},
     lines::Lines,
 };
-use crate::exit::Usage;
 
 /// At most this many lines of a file are looked up before it is published. The bus's receipts show the others later.
 const SAMPLE_MAX: usize = 512;

@@ -5,7 +5,9 @@ use std::{io, path::Path, time::Duration};
 use dacapo_core::{
     NewEvent, Position, Refusal, Source, bookkeeping::REQUEST_ANSWERED, personal::Change, recorded::Answered,
 };
+use dacapo_picture::words::{count, grouped};
 use dacapo_service::{Client, ClientError};
+use dacapo_terminal::{Terminal, exit::Usage, span};
 use serde::Serialize;
 
 use super::{
@@ -13,10 +15,6 @@ use super::{
     overlap,
     personal::PersonalChanges,
     warnings::{Warnings, line_prefix},
-};
-use crate::{
-    exit::Usage,
-    terminal::{Terminal, count, grouped, span},
 };
 
 /// Counts what has happened to the lines so far.

@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use crate::terminal::{Terminal, bad, count};
+use dacapo_picture::words::count;
+use dacapo_terminal::{Terminal, bad};
 
 /// At most this many warnings of one kind are printed. Further ones are only counted.
 const SHOWN_MAX: u64 = 3;
@@ -45,5 +46,5 @@ impl<'a> Warnings<'a> {
 
 /// Returns the prefix of a message about a line, which is empty for an event from flags.
 pub(super) fn line_prefix(line: Option<u64>) -> String {
-    line.map(|line| format!("line {line}: ")).unwrap_or_default()
+    line.map_or_default(|line| format!("line {line}: "))
 }

@@ -11,14 +11,13 @@ use dacapo_backends::{
     unfinished::{RestoreMark as _, UnfinishedRestore},
 };
 use dacapo_core::store::StoreError;
+use dacapo_terminal::{
+    Terminal,
+    exit::{Exit, Usage},
+};
 use serde_json::json;
 
-use crate::{
-    exit::{Exit, Usage},
-    store::cli_error,
-    terminal::Terminal,
-    wrong_store,
-};
+use crate::{store::cli_error, wrong_store};
 
 pub(super) fn run(terminal: &Terminal, db: &Path) -> anyhow::Result<Exit> {
     let shown = location::shown(db);

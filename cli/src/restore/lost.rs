@@ -23,18 +23,16 @@ use dacapo_core::{
     Event, Position,
     store::{Cleaning, Query, Recovered, Store, StoreError},
 };
-use dacapo_picture::calendar;
+use dacapo_picture::{calendar, words::count};
+use dacapo_terminal::{
+    Terminal,
+    exit::{Exit, Usage},
+    interrupt::Interrupt,
+};
 use serde::Serialize;
 
 use super::{OLD_KEYS_WARNING, RestoreArguments};
-use crate::{
-    exit::{Exit, Usage},
-    interrupt::Interrupt,
-    old_calls::OldCalls,
-    publish::lines::Lines,
-    store::cli_error,
-    terminal::{Terminal, count},
-};
+use crate::{old_calls::OldCalls, publish::lines::Lines, store::cli_error};
 
 /// The first bytes of every SQLite file.
 const SQLITE_HEADER: &[u8; 16] = b"SQLite format 3\0";
@@ -290,7 +288,7 @@ fn print_summary(terminal: &Terminal, summary: &Summary, last: Option<&Event>) {
         ));
     }
     for service in &summary.may_lack_types {
-        let name = crate::sim_command::quote(service);
+        let name = dacapo_terminal::shell::quote(service);
         terminal.aside(format_args!(
             "warning: {service} is newer than the backup, and an export shows only the types that it has handled with an effect; \
              it misses the waiting events of any other, until you run `dacapo types {name} --from-beginning TYPE` on the started bus"

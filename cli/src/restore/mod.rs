@@ -21,16 +21,16 @@ use dacapo_core::{
     hooks::Clock as _,
     store::{Query, Reader, StoreError},
 };
-use dacapo_picture::calendar;
+use dacapo_picture::{calendar, words::count};
+use dacapo_terminal::{
+    Terminal,
+    exit::{Exit, Usage},
+    shell::quote,
+    strong,
+};
 use serde::Serialize;
 
-use crate::{
-    exit::{Exit, Usage},
-    old_calls::OldCalls,
-    sim_command::quote,
-    store,
-    terminal::{Terminal, count, strong},
-};
+use crate::{old_calls::OldCalls, store};
 
 /// Printed below the options of `--help`.
 pub(crate) const HELP: &str = "\
@@ -194,7 +194,7 @@ fn restore_backup(terminal: &Terminal, arguments: &RestoreArguments, backup: &Pa
         ));
     }
     // The replaced store may itself have been created after the loss, so it does not prove that nothing is missing.
-    let since = last_event.map(|time| format!(" since {}", calendar::show(time))).unwrap_or_default();
+    let since = last_event.map_or_default(|time| format!(" since {}", calendar::show(time)));
     terminal.line(format_args!(
         "Otherwise they are lost, and a charge may lack its order. Compare the log with the records of external services{since}."
     ));
@@ -278,7 +278,7 @@ fn describe_missing(Former { path, after, .. }: &Former) -> String {
         Err(why) => format!("Whether events are missing in the backup is unknown: {why}"),
         Ok(After { events: 0, .. }) => "The backup has every event of the replaced store.".to_owned(),
         Ok(After { common, events, from, until, .. }) => {
-            let time = |time: &Option<WallTime>| time.map(calendar::show).unwrap_or_default();
+            let time = |time: &Option<WallTime>| time.map_or_default(calendar::show);
             format!(
                 "{} not in the backup, from {} to {}. List them with `dacapo events --db {shown} after:{common}`.",
                 count(*events, "event is", "events are"),

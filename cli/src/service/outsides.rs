@@ -4,8 +4,7 @@ use std::{collections::BTreeMap, str::FromStr};
 
 use clap::Args;
 use dacapo_service::{Service, outside::Address};
-
-use crate::exit::Usage;
+use dacapo_terminal::exit::Usage;
 
 /// The flags for it.
 #[derive(Debug, Clone, Default, Args)]

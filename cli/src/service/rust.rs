@@ -6,15 +6,15 @@ use std::{net::TcpListener, sync::Arc};
 use anyhow::Context as _;
 use dacapo_core::InstanceName;
 use dacapo_properties::Scenario as _;
-
-use super::{Running, bind, build_runner};
-use crate::{
-    arguments::ServiceArguments,
+use dacapo_terminal::{
+    Terminal,
     exit::{Exit, Usage},
     interrupt::Interrupt,
-    logging,
-    terminal::{Terminal, strong},
+    strong,
 };
+
+use super::{Running, bind, build_runner};
+use crate::{arguments::ServiceArguments, logging};
 
 /// The prefix that distinguishes such a service from the path of a script.
 pub(super) const PREFIX: &str = "bank:";

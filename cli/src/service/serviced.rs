@@ -9,15 +9,13 @@ use std::{
 use clap::Args;
 use dacapo_core::digest::digest_of;
 use dacapo_service::lua::{Meaning, StateAt};
+use dacapo_terminal::{
+    Terminal,
+    exit::{Exit, Usage},
+};
 
 use super::{ScriptFile, bind, run_script};
-use crate::{
-    arguments::ServiceArguments,
-    client::ClientArguments,
-    exit::{Exit, Usage},
-    logging,
-    terminal::Terminal,
-};
+use crate::{arguments::ServiceArguments, client::ClientArguments, logging};
 
 const NAME: &str = "serviced";
 

@@ -4,10 +4,10 @@ use std::{net::SocketAddr, time::Duration};
 
 use clap::Args;
 use dacapo_backends::{cluster::HEARTBEAT_DEADLINE, postgres::Address, server::names};
+use dacapo_terminal::exit::Usage;
 use toml::Value;
 
 use super::{Origin, RawSettings};
-use crate::exit::Usage;
 
 /// With a shorter lease, a single slow sync would depose a leader.
 const LEASE_MS_MIN: u64 = 100;

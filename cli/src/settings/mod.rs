@@ -21,10 +21,11 @@ use anyhow::Context as _;
 use clap::Args;
 use dacapo_backends::server::OldClients;
 use dacapo_core::{Limits, duration, personal::Retention};
+use dacapo_terminal::exit::Usage;
 use serde::Serialize;
 use toml::{Table, Value};
 
-use crate::{arguments::address, exit::Usage, wrong_store::Creation};
+use crate::{arguments::address, wrong_store::Creation};
 pub(crate) use cluster::{ClusterArguments, ClusterSettings};
 use keys::{KEYS, Kind, LIMITS, env_name, limit_range, out_of_range};
 use nearest::nearest;
@@ -275,7 +276,7 @@ impl RawSettings {
     }
 
     fn apply_file(&mut self, path: &Path) -> anyhow::Result<()> {
-        let text = crate::files::read(path, "settings")?;
+        let text = dacapo_terminal::files::read(path, "settings")?;
         self.apply_toml(&text, path)
     }
 

@@ -7,19 +7,19 @@ use std::{
 };
 
 use clap::{ArgGroup, Args};
-
-use super::{ShapeArguments, partition::PartitionArguments, profile, project};
-use crate::{
-    arguments::{EngineName, duration},
-    bugs,
-    diagnose::arguments::PlanArguments,
-    exit::Usage,
-    past::recorded::FromArguments,
-    programs::{CARRIED_IMAGES, ImageChoice, Pins, ProgramArguments, Programs},
+use dacapo_campaign::{
     seed::Seed,
-    subject::Subject,
-    terminal::Terminal,
+    subject::{
+        Subject,
+        profile::{self, ShapeArguments},
+        programs::{CARRIED_IMAGES, ImageChoice, Pins, ProgramArguments, Programs},
+        project,
+    },
 };
+use dacapo_harness::campaigns::partition::Partition;
+use dacapo_terminal::{Terminal, arguments::duration, exit::Usage};
+
+use crate::{arguments::EngineName, diagnose::arguments::PlanArguments, past::recorded::FromArguments};
 
 /// What a seed stands for: who is simulated, with which requests and faults.
 #[derive(Debug, Args)]
@@ -236,24 +236,17 @@ pub(crate) struct SimArguments {
     #[arg(long, conflicts_with = "no_shrink")]
     pub(super) shrink_all: bool,
     /// The directory in which failures are saved
-    #[arg(long, value_name = "DIR", default_value = bugs::DIRECTORY)]
+    #[arg(long, value_name = "DIR", default_value = dacapo_campaign::bugs::DIRECTORY)]
     pub(super) bugs: PathBuf,
     /// Plant this bug and see it found; needs a build with `--features planted-bugs`
     #[arg(long, value_name = "NAME")]
     pub(super) bug: Option<String>,
-    /// Its share of a campaign on many machines
-    #[command(flatten)]
-    pub(super) share: PartitionArguments,
+    /// Run only this share of the seeds or trials, such as 3/16. The report goes below --report or .dacapo/partitions,
+    /// and `dacapo bugs merge` merges the reports
+    #[arg(long, value_name = "K/N", conflicts_with = "until_covered")]
+    pub(super) partition: Option<Partition>,
     #[command(flatten)]
     pub(super) run: RunArguments,
-}
-
-impl SimArguments {
-    /// The seed of `--seed`. The seeds of a test number its trials, so a commit hash chooses none of them.
-    pub(super) fn first_seed(&self, has_test: bool) -> Option<Seed> {
-        let is_trial_number = |seed: &Seed| u32::try_from(seed.0).is_ok();
-        self.seed.filter(|seed| !has_test || is_trial_number(seed))
-    }
 }
 
 /// `replay`

@@ -23,17 +23,16 @@ use dacapo_core::{
 };
 use dacapo_picture::calendar;
 use dacapo_service::{Client, ClientError, Method};
+use dacapo_terminal::{
+    Terminal,
+    exit::{Exit, Usage},
+    faint, strong,
+};
+use offline::Offline;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::{
-    client::ClientArguments,
-    exit::{Exit, Usage},
-    production,
-    terminal::{Terminal, faint, strong},
-    wrong_store::Creation,
-};
-use offline::Offline;
+use crate::{client::ClientArguments, production, wrong_store::Creation};
 pub(crate) use offline::has_admin_token;
 
 /// `token`
@@ -136,7 +135,7 @@ fn glob(text: &str) -> Result<Glob, NameError> {
 }
 
 /// Long enough for any token, and far below the largest time of the log.
-const LIFETIME_MAX: Duration = Duration::from_secs(100 * 366 * 86_400);
+const LIFETIME_MAX: Duration = Duration::from_hours(100 * 366 * 24);
 
 /// A duration that may also be given in days.
 fn lifetime(text: &str) -> Result<Duration, String> {
@@ -146,7 +145,7 @@ fn lifetime(text: &str) -> Result<Duration, String> {
     };
     let lifetime = match parse_unit('d', 86_400).or_else(|| parse_unit('h', 3_600)) {
         Some(lifetime) => lifetime,
-        None => crate::arguments::duration(text).map_err(|error| error.replace("or h", "h or d"))?,
+        None => dacapo_terminal::arguments::duration(text).map_err(|error| error.replace("or h", "h or d"))?,
     };
     if lifetime.is_zero() {
         return Err("the token would expire at once; leave out --expires for one that never expires".to_owned());
@@ -331,8 +330,8 @@ mod tests {
 
     #[test]
     fn lifetimes_may_be_days() {
-        assert_eq!(lifetime("90d"), Ok(Duration::from_secs(90 * 86_400)));
-        assert_eq!(lifetime("12h"), Ok(Duration::from_secs(12 * 3_600)));
+        assert_eq!(lifetime("90d"), Ok(Duration::from_hours(90 * 24)));
+        assert_eq!(lifetime("12h"), Ok(Duration::from_hours(12)));
         assert!(lifetime("a year").expect_err("is none").contains("h or d"));
         for text in ["0d", "0s", "4294967295d", "99999999999h"] {
             assert!(lifetime(text).is_err_and(|message| message.contains("leave out --expires")), "{text}");

@@ -13,10 +13,10 @@ use dacapo_core::{
     names::{Position, Version},
     store::{Commit, Reader, Store as _, StoreError, SystemEvent},
 };
+use dacapo_terminal::exit::Usage;
 
 use super::TokenEntry;
 use crate::{
-    exit::Usage,
     production,
     store::cli_error,
     wrong_store::{self, Creation},

@@ -11,8 +11,9 @@ use dacapo_bank::lua;
 use dacapo_check::{Checker, Monitor, Rules, Source};
 use dacapo_core::digest::digest_of;
 use dacapo_service::lua::{LuaSettings, LuaWorkload};
+use dacapo_terminal::Terminal;
 
-use crate::{check::cli_error, terminal::Terminal};
+use crate::check::cli_error;
 
 /// Starts a monitor of the demo's store. The cache is stored beside the file `beside`.
 pub(crate) fn of_demo(terminal: &Terminal, store: &Path, beside: &Path) -> Option<Arc<Monitor>> {

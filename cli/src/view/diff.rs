@@ -1,14 +1,18 @@
 //! `dacapo diff`: the first difference between two recorded runs.
 
-use dacapo_picture::run::{Run, divergence};
-use dacapo_sim::narrate;
+use dacapo_core::narrate;
+use dacapo_picture::{
+    run::{Run, divergence},
+    words::grouped,
+};
+use dacapo_terminal::{
+    Terminal,
+    exit::{Exit, Usage},
+    faint, strong,
+};
 
 use super::export::locate;
-use crate::{
-    arguments::DiffArguments,
-    exit::{Exit, Usage},
-    terminal::{Terminal, faint, grouped, strong},
-};
+use crate::arguments::DiffArguments;
 
 /// How many records are shown before the first one that differs.
 const CONTEXT: usize = 5;

@@ -6,8 +6,8 @@ use std::{
 };
 
 use anyhow::Context as _;
-use dacapo_backends::location;
-use dacapo_backends::location::Requests;
+use dacapo_backends::location::{self, Requests};
+use dacapo_campaign::output::record::DIRECTORY;
 use dacapo_core::Event;
 use dacapo_picture::{
     detail::PACKETS,
@@ -23,13 +23,16 @@ use dacapo_reporting::{
     graph::Graph,
     log::{Anchor, Log},
 };
+use dacapo_terminal::{
+    Terminal,
+    exit::{Exit, Usage},
+    files,
+};
 
-use super::{open_check, read_campaigns, read_money, record::DIRECTORY};
+use super::{open_check, read_campaigns, read_money};
 use crate::{
     arguments::{ExportArguments, ThemeName},
-    exit::{Exit, Usage},
-    files, store,
-    terminal::Terminal,
+    store,
 };
 
 /// At most this many events go into one file. Beyond that, the user must narrow the filter.

@@ -4,8 +4,6 @@ pub(crate) mod bank_invariants;
 mod bus;
 pub(crate) mod diff;
 pub(crate) mod export;
-mod money;
-pub(crate) mod record;
 mod sign_in;
 
 use std::{
@@ -33,18 +31,17 @@ use dacapo_service::Client;
 use serde::Serialize;
 use tokio::runtime::Handle;
 
-pub(crate) use money::bank;
+use dacapo_campaign::output::{money::bank, record};
 
-use crate::{
-    arguments::ViewArguments,
-    check::Check,
+use dacapo_terminal::{
+    Terminal,
     exit::{Exit, Usage},
     files,
     interrupt::Interrupt,
-    past::viewer,
-    production, store,
-    terminal::{Terminal, strong},
+    strong,
 };
+
+use crate::{arguments::ViewArguments, check::Check, past::viewer, production, store};
 
 /// For `--help`.
 pub(crate) const HELP: &str = "\
@@ -289,4 +286,15 @@ pub(crate) fn read_money(file: Option<&Path>) -> anyhow::Result<Declared> {
     serde_json::from_str(&text).map_err(|error| {
         Usage::error(format!("{} is not a declaration of money: {error}; see `dacapo view --help`", file.display()))
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_help_shows_it_as_it_could_stand_in_a_file() {
+        let (_, text) = HELP.split_once(":\n").expect("JSON follows");
+        assert_eq!(serde_json::from_str::<Declared>(text).expect("is one"), bank());
+    }
 }

@@ -179,7 +179,7 @@ async fn sign_in(guard: &Arc<Guard>, request: Request) -> Response {
     let secure = if is_behind_tls { "; Secure" } else { "" };
     let cookie = format!("{}={}; HttpOnly; SameSite=Lax{secure}", guard.cookie_name, id.reveal());
     // The leading dot makes the address relative, so that no target can name another host.
-    let headers = [(header::SET_COOKIE, cookie), (header::LOCATION, format!(".{target}"))];
+    let headers = [(header::SET_COOKIE, cookie.into_bytes()), (header::LOCATION, format!(".{target}").into_bytes())];
     guarded((StatusCode::SEE_OTHER, headers).into_response())
 }
 

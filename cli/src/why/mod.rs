@@ -16,12 +16,13 @@ use dacapo_service::{Client, ClientError, Method};
 use serde_json::Value;
 
 pub(crate) use self::overview::print_parked;
-use crate::{
-    arguments::WhyArguments,
+use dacapo_terminal::{
+    Terminal,
     exit::{Exit, Usage},
-    store,
-    terminal::{Terminal, strong},
+    strong,
 };
+
+use crate::{arguments::WhyArguments, store};
 
 /// Prints the overview, or the explanation for a key.
 pub(crate) fn run(terminal: &Terminal, arguments: &WhyArguments) -> anyhow::Result<Exit> {

@@ -4,9 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use dacapo_backends::overview::{FailedTick, Overview, ServiceOverview, WaitingTimer};
 use dacapo_core::{Key, WallTime, duration, limits::PAGE_EVENTS_MAX, readable::readable, why::WaitingEvent};
-use dacapo_picture::calendar;
-
-use crate::terminal::{Terminal, count, grouped, strong};
+use dacapo_picture::{
+    calendar,
+    words::{count, grouped},
+};
+use dacapo_terminal::{Terminal, strong};
 
 /// Keys, grouped by the reason for which they wait.
 #[derive(Default)]

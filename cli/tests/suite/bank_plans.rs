@@ -8,11 +8,12 @@
 use std::{fs, sync::Arc};
 
 use dacapo_core::trace::{Record, What};
+use dacapo_engines::run;
+use dacapo_harness::{Plan, Profile, RunOptions};
 use dacapo_properties::{
     Operation, Promise, Property, Scenario, ServiceSpec, Verdict,
     scenario::{Draw, DrawnWorkload},
 };
-use dacapo_sim::{Plan, Profile, RunOptions, run};
 use proptest::{
     prelude::*,
     test_runner::{Config, RngAlgorithm, TestCaseError, TestError, TestRng, TestRunner},

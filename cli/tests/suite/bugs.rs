@@ -3,10 +3,8 @@
 
 use std::{fs, path::Path};
 
-use dacapo_sim::{
-    Engine, Minimality, Plan, Profile,
-    bugbase::{BugBase, Finding, KnownBug, Provenance, Small},
-};
+use dacapo_campaign::bugs::base::{BugBase, Finding, KnownBug, Provenance, Small};
+use dacapo_harness::{Engine, Minimality, Plan, Profile};
 use serde_json::Value;
 
 use crate::support::{Scratch, code, run, stderr, stdout};

@@ -2,7 +2,8 @@
 //! plan in one process and in two.
 
 use dacapo_core::trace::What;
-use dacapo_sim::{Engine, Outcome, Plan, Profile, RunOptions, Trigger, recorder::Keep, run};
+use dacapo_engines::run;
+use dacapo_harness::{Engine, Outcome, Plan, Profile, RunOptions, Trigger, runs::recorder::Keep};
 use proptest::prelude::*;
 
 use crate::support::{self, Scratch, code, stdout};

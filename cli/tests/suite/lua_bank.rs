@@ -7,8 +7,9 @@ use dacapo_core::{
     trace::{Frame, What},
     wire::{ErrorCode, FromBus},
 };
+use dacapo_engines::run;
+use dacapo_harness::{Engine, Plan, Profile, RunOptions, runs::recorder::Keep};
 use dacapo_properties::Scenario;
-use dacapo_sim::{Engine, Plan, Profile, RunOptions, recorder::Keep, run};
 
 use crate::support::Scratch;
 

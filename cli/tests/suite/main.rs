@@ -35,6 +35,7 @@ mod lua_bank;
 mod lua_table;
 mod machine;
 mod node_sources;
+mod one_verdict;
 mod operate;
 mod own_servers;
 mod page;

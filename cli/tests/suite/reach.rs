@@ -5,8 +5,8 @@ use std::{
     fs,
 };
 
-use dacapo_harness::{Family, Plan, Profile, Trigger, campaign::mix::Mix, plan::StoreKind};
-use dacapo_sim::lua::LuaScenario;
+use dacapo_engines::lua::LuaScenario;
+use dacapo_harness::{Family, Plan, Profile, Trigger, campaigns::mix::Mix, plans::plan::StoreKind};
 
 use crate::support::{Scratch, code, run, stderr, stdout};
 

@@ -3,7 +3,9 @@
 
 use std::{fs, path::Path};
 
-use dacapo_sim::{RunOptions, bugbase::Regression, run};
+use dacapo_campaign::bugs::base::Regression;
+use dacapo_engines::run;
+use dacapo_harness::RunOptions;
 
 #[test]
 fn what_a_seed_once_found_stays_fixed() {

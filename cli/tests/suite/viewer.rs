@@ -340,7 +340,7 @@ fn operations_that_contradict_each_other_are_bars_in_their_order() {
         let entries =
             entries.into_iter().chain([(0, "ok", "write", 2), (0, "invoke", "read", 0), (0, "ok", "read", 1)]);
         let line = |(process, kind, f, n): (u8, &str, &str, u8)| {
-            let value = Some(format!("<b>{n}")).filter(|_| n > 0);
+            let value = (n > 0).then(|| format!("<b>{n}"));
             serde_json::json!({ "process": process, "type": kind, "f": f, "value": value }).to_string() + "\n"
         };
         trial.write("history", &entries.map(line).collect::<String>());

@@ -88,7 +88,7 @@ impl Rights {
     }
 
     /// Whether one may be an instance of this service.
-    pub fn may_be(&self, service: &ServiceName) -> bool {
+    pub(crate) fn may_be(&self, service: &ServiceName) -> bool {
         self.services.iter().any(|glob| glob.matches(service.as_str()))
     }
 

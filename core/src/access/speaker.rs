@@ -157,7 +157,7 @@ impl Speaker {
     }
 
     /// Judges a frame before the state machine gets it. A token in a `hello` becomes the speaker's identity from then on.
-    pub fn hear(&mut self, book: &TokenBook, frame: &ToBus, now: WallTime) -> Judgement {
+    pub fn admit(&mut self, book: &TokenBook, frame: &ToBus, now: WallTime) -> Judgement {
         if let ToBus::Hello(Hello { bearer: Some(shown), .. }) = frame
             && *self != Self::Anyone
         {

@@ -19,7 +19,7 @@ use crate::{
 };
 
 /// The pause between two rounds. With a short lifetime it is a part of that.
-const PAUSE: Duration = Duration::from_secs(60 * 60);
+const PAUSE: Duration = Duration::from_hours(1);
 const PAUSES_PER_LIFETIME: u32 = 4;
 
 /// A round ends once it has passed this many annexes, since other commits wait while they are erased.

@@ -35,7 +35,7 @@ impl Bus {
     /// Takes the result of that read. `page` is `None` if the event is damaged, and then the record begins anew.
     pub(super) fn on_fold_record_read(&mut self, conn: ConnId, hello: Hello, page: Option<&Page>) {
         if let Some(service) = self.services.existing_mut(&hello.service) {
-            service.folded.get_or_insert_with(|| page.map(FoldRecord::in_page).unwrap_or_default());
+            service.folded.get_or_insert_with(|| page.map_or_default(FoldRecord::in_page));
         }
         if self.conns.contains_key(&conn) {
             self.handle_hello(conn, hello);

@@ -87,7 +87,7 @@ use crate::{
     marks::{Mark, bus as marks},
     names::{CorrelationId, EventId, EventType, Key, Position, ServiceName, Source, Term},
     planted::{Bug, Planted},
-    sizes::SizesTold,
+    sizes::RecordedSizes,
     store::{KeyHead, Recovered, StoreError, service_key},
     time::{Now, Timestamp},
     trace::What,
@@ -174,7 +174,7 @@ pub struct Bus {
     dirty_services: BTreeSet<ServiceName>,
     /// Used only by the planted bug `completion-apart`.
     apart: Vec<Apart>,
-    reported_sizes: SizesTold<5>,
+    reported_sizes: RecordedSizes<5>,
 }
 
 impl Bus {
@@ -223,7 +223,7 @@ impl Bus {
             system_event_count: 0,
             timers,
             apart: Vec::new(),
-            reported_sizes: SizesTold::default(),
+            reported_sizes: RecordedSizes::default(),
         };
         // The book of personal fields and forgettings is read only if the log has one.
         if heads.contains_key(&crate::personal::key()) {
@@ -541,7 +541,7 @@ impl Bus {
             Some((id, correlation)) => (Some(id), correlation),
             None => (None, CorrelationId::from(&id)),
         };
-        let head = self.services.existing(name).map(|service| service.head.clone()).unwrap_or_default();
+        let head = self.services.existing(name).map_or_default(|service| service.head.clone());
         let mut event = Arc::new(Event {
             position: self.knowledge.position.next(),
             id,

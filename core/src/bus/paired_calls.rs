@@ -190,5 +190,5 @@ fn request_of(data: &Data) -> CallRequest {
     struct Call {
         request: CallRequest,
     }
-    data.to::<Requested>().map(|requested| requested.call.request).unwrap_or_default()
+    data.to::<Requested>().map_or_default(|requested| requested.call.request)
 }

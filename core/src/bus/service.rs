@@ -30,7 +30,7 @@ use crate::{
     folds::FoldRecord,
     limits::{Limits, UNATTENDED_PENDING_MAX},
     names::{EventType, InstanceName, Key, Position, ServiceName, Version},
-    sizes::SizesTold,
+    sizes::RecordedSizes,
     store::{KeyHead, LaneRecord, ServiceRecord, Taken},
     system_types::wildcard_for,
     time::Timestamp,
@@ -86,7 +86,7 @@ pub(super) struct Service {
     /// For a courier, the calls that an attempt may have carried out.
     pub(super) in_doubt: CallsInDoubt,
     pub(super) system_events_skipped: u64,
-    pub(super) reported_sizes: SizesTold<2>,
+    pub(super) reported_sizes: RecordedSizes<2>,
 }
 
 impl Service {
@@ -118,7 +118,7 @@ impl Service {
             suspects: BTreeSet::new(),
             epoch: 0,
             system_events_skipped: 0,
-            reported_sizes: SizesTold::default(),
+            reported_sizes: RecordedSizes::default(),
         }
     }
 

@@ -154,7 +154,7 @@ impl Verdict {
     }
 
     /// Whether it means that the state is wrong in a way that may repair itself with time.
-    pub const fn may_mend(self) -> bool {
+    pub const fn may_repair_itself(self) -> bool {
         matches!(
             self,
             Self::AsIfInTurn

@@ -1,6 +1,6 @@
 //! The contents of a recorded request stand beside the log, in one row: the record's *annex*.
 //!
-//! * The stored event has a placeholder for each of [`FIELDS`], and the annex's salted hash. It stays for ever, so no repeat of
+//! * The stored event has a placeholder for each of `FIELDS`, and the annex's salted hash. It stays for ever, so no repeat of
 //!   the request has a second effect.
 //! * To a store, the annex is the event's only [part](super::Part). It is erased when it [expires](super::Expiry), or with a person.
 //! * Without its annex, a record reads as forgotten. The attribute [`ABSENCE`] says if there is another reason.
@@ -27,12 +27,12 @@ use crate::{
 };
 
 /// The fields of a record that its annex holds, with commas between them.
-pub const FIELDS: &str = "hash,secret_hash,body,request.parameters,request.body,request.caller,request.key";
+pub(crate) const FIELDS: &str = "hash,secret_hash,body,request.parameters,request.body,request.caller,request.key";
 
-/// The attribute of a record whose annex is missing, although nobody was forgotten. It is [`EXPIRED`] or [`WITHHELD`].
+/// The attribute of a record whose annex is missing, although nobody was forgotten. It is `EXPIRED` or [`WITHHELD`].
 pub const ABSENCE: &str = "dacapoannex";
 /// The annex is gone.
-pub const EXPIRED: &str = "expired";
+pub(crate) const EXPIRED: &str = "expired";
 /// The reader has not asked for the annex, or may not see it.
 pub const WITHHELD: &str = "withheld";
 
@@ -133,7 +133,7 @@ pub fn masked(event: &Event) -> Option<Event> {
 pub fn without_secrets(text: &str, record: &Event) -> String {
     /// A shorter value would be found in other words and numbers.
     const BYTES_MIN: usize = 4;
-    let values = masked_data(record).map(|(_, values)| values).unwrap_or_default();
+    let values = masked_data(record).map_or_default(|(_, values)| values);
     let long_values = values.iter().filter(|value| value.len() >= BYTES_MIN);
     long_values.fold(text.to_owned(), |text, value| text.replace(value, secrets::PLACEHOLDER))
 }

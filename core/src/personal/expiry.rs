@@ -14,7 +14,7 @@ use crate::{
 
 const KEY: &str = "$requests";
 const EXPIRED: &str = "$Expired";
-const DAY: Duration = Duration::from_secs(24 * 60 * 60);
+const DAY: Duration = Duration::from_hours(24);
 
 /// How long a bus keeps the contents of recorded requests. The default is 30 days.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]

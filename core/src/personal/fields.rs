@@ -66,7 +66,7 @@ pub(super) fn get_all<'a>(text: &'a str, path: &str) -> Vec<&'a str> {
         (None, Some((first, rest))) => (last_named(first), rest),
         (value, _) => (value, ""),
     };
-    value.map(|value| get_all(value, rest)).unwrap_or_default()
+    value.map_or_default(|value| get_all(value, rest))
 }
 
 /// The objects in a value, at any depth.

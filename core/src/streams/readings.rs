@@ -45,7 +45,7 @@ struct ReadingList {
     readings: Vec<Reading>,
 }
 
-/// The latest reading of each reader and type, at most [`READINGS_MAX`]. The oldest are evicted, private types first.
+/// The latest reading of each reader and type, at most `READINGS_MAX`. The oldest are evicted, private types first.
 #[derive(Debug, Clone, Default)]
 pub struct Readings {
     all: BTreeMap<(String, EventType), Reading>,

@@ -146,7 +146,7 @@ impl fmt::Display for Operation {
 
 fn describe_call(f: &str, key: Option<&str>, value: &str) -> String {
     let value = if value == NULL { String::new() } else { format!(" {}", told(value)) };
-    format!("{f}{value}{}", key.map(|key| format!(" of {}", told(key))).unwrap_or_default())
+    format!("{f}{value}{}", key.map_or_default(|key| format!(" of {}", told(key))))
 }
 
 /// A value for display, truncated if it is long.
@@ -248,7 +248,7 @@ fn export<'a>(operations: impl Iterator<Item = &'a Operation>) -> String {
             "type": entry_type, "f": operation.invoked.f,
         });
         // Key and value are JSON already. Parsing them would round large numbers.
-        let key = operation.invoked.key.as_ref().map(|key| format!(r#","key":{key}"#)).unwrap_or_default();
+        let key = operation.invoked.key.as_ref().map_or_default(|key| format!(r#","key":{key}"#));
         format!(r#"{}{key},"value":{value}}}"#, entry.to_string().trim_end_matches('}'))
     });
     format!("[\n{}\n]\n", lines.collect::<Vec<_>>().join(",\n"))

@@ -70,7 +70,7 @@ pub fn explain_call(mut why: Why, facts: &LaneFacts, ground: &Ground, call: &Ope
 pub fn explain_outlook(mut why: Why, facts: &LaneFacts, ground: &Ground, outlook: Outlook) -> Why {
     let LaneFacts { service, key, .. } = facts;
     if why.cause == Cause::Parked && outlook.is_probed {
-        let next = outlook.next_probe_ms.map(|ms| format!(", the next in {}", format_ms(ms))).unwrap_or_default();
+        let next = outlook.next_probe_ms.map_or_default(|ms| format!(", the next in {}", format_ms(ms)));
         why.help = format!(
             "The bus retries the parked keys of {service} by itself, one at a time{next}. When one works, it tries all others. \
              `dacapo retry` does so now, and `dacapo skip` passes the event over for ever."
@@ -244,7 +244,7 @@ fn diagnose_live(facts: &LaneFacts, live: &Live, ground: &Ground) -> (Cause, Str
         let help = "Wait until the rebuild is over; if it does not end, see the instance's log.";
         return (Cause::Rebuilding, why, help.to_owned());
     }
-    let first = ground.waiting.first().map(|event| event.position).unwrap_or_default();
+    let first = ground.waiting.first().map_or_default(|event| event.position);
     // Without a `next_version`, the bus has no lane for this key yet.
     if facts.next_version.is_none() && first > live.loaded {
         let why = format!(

@@ -27,7 +27,7 @@ pub fn orders(settings: Settings) -> Typed<Order, Settings> {
         .post("/orders/{id}/pay", pay)
         .get("/orders/{id}", show)
         .get("/orders", list)
-        .outside("payments", Some(Duration::from_secs(24 * 3_600)))
+        .outside("payments", Some(Duration::from_hours(24)))
         .personal(variant!(AddressGiven).personal(["address"]))
         .read_model(order_table())
 }

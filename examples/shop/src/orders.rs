@@ -2,7 +2,7 @@
 
 use rusqlite::{
     Connection, OptionalExtension, Row, ToSql,
-    types::{FromSql, FromSqlError, FromSqlResult, ToSqlOutput, ValueRef},
+    types::{Assign, FromSql, FromSqlError, FromSqlResult, ValueRef},
 };
 use serde::Serialize;
 
@@ -130,12 +130,13 @@ fn stock(row: &Row<'_>) -> rusqlite::Result<Stock> {
 }
 
 impl ToSql for State {
-    fn to_sql(&self) -> rusqlite::Result<ToSqlOutput<'_>> {
-        Ok(ToSqlOutput::from(match self {
+    fn to_sql(&self, parameter: Assign) -> rusqlite::Result<()> {
+        let name = match self {
             Self::Taken => "taken",
             Self::Confirmed => "confirmed",
             Self::Refused => "refused",
-        }))
+        };
+        name.to_sql(parameter)
     }
 }
 

@@ -22,7 +22,7 @@ use crate::{
 };
 
 /// What is promised.
-pub const PROMISE: Promise = Promise {
+pub(crate) const PROMISE: Promise = Promise {
     name: "backups_hold_the_log",
     sentence: "every acknowledged backup can be restored, and holds the log up to a commit, with the completions, \
                services and lanes of that commit",
@@ -31,7 +31,7 @@ pub const PROMISE: Promise = Promise {
 
 /// Judges [`PROMISE`].
 #[derive(Debug, Clone, Default)]
-pub struct BackupsHoldTheLog {
+pub(crate) struct BackupsHoldTheLog {
     restored: u64,
     /// How many of the restored backups ended before the log did.
     behind: u64,

@@ -25,7 +25,7 @@ use crate::{
 };
 
 /// What is promised.
-pub const PROMISE: Promise = Promise {
+pub(crate) const PROMISE: Promise = Promise {
     name: "bounded",
     sentence: "credits, queues, windows and memory stay within their limits",
     source: "ARCHITECTURE.md, promise 11",
@@ -44,7 +44,7 @@ struct Deliveries {
 
 /// Judges [`PROMISE`].
 #[derive(Debug, Clone)]
-pub struct Bounded {
+pub(crate) struct Bounded {
     credit_max: u32,
     connections: BTreeMap<NodeName, BTreeMap<u64, Deliveries>>,
     throttled_receipts: u64,
@@ -139,7 +139,7 @@ impl Observer for Bounded {
 
 impl Bounded {
     /// Creates the observer for a bus with these limits.
-    pub fn new(limits: &Limits) -> Self {
+    pub(crate) fn new(limits: &Limits) -> Self {
         let credit_max = limits.credit_max;
         Self { credit_max, connections: BTreeMap::new(), throttled_receipts: 0, credit_exhaustions: 0, checks: 0 }
     }

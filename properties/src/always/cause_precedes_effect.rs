@@ -17,7 +17,7 @@ use crate::{
 };
 
 /// What is promised.
-pub const PROMISE: Promise = Promise {
+pub(crate) const PROMISE: Promise = Promise {
     name: "cause_precedes_effect",
     sentence: "a causation id names an earlier event of the same correlation; what a completion produced was caused \
                by the event that it completes",
@@ -26,7 +26,7 @@ pub const PROMISE: Promise = Promise {
 
 /// Judges [`PROMISE`]. System events are judged like all others: they are roots, or follow their cause's correlation.
 #[derive(Debug, Clone, Default)]
-pub struct CausePrecedesEffect {
+pub(crate) struct CausePrecedesEffect {
     checks: u64,
 }
 

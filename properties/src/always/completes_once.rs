@@ -21,7 +21,7 @@ use crate::{
 };
 
 /// What is promised.
-pub const PROMISE: Promise = Promise {
+pub(crate) const PROMISE: Promise = Promise {
     name: "completes_once",
     sentence: "each event is completed at most once for a service, in one commit with what the handling produced; \
                nothing of a completion that was not accepted enters the log",
@@ -30,7 +30,7 @@ pub const PROMISE: Promise = Promise {
 
 /// Judges [`PROMISE`].
 #[derive(Debug, Clone, Default)]
-pub struct CompletesOnce {
+pub(crate) struct CompletesOnce {
     /// Events that were sent with a completion and are not in the log yet: the service, the position that it
     /// completes, and when the event was last received.
     pending: Unordered<EventId, (ServiceName, Position, Moment)>,
@@ -162,7 +162,7 @@ impl CompletesOnce {
              it was sent with ({received}){}",
             event.id,
             event.position,
-            done.map(|done| format!("; that was durable at {}", done.durable)).unwrap_or_default()
+            done.map_or_default(|done| format!("; that was durable at {}", done.durable))
         );
         let earlier: Vec<Moment> = std::iter::once(*received).chain(done.map(|done| done.durable)).collect();
         PROMISE.broken(record, message, &earlier)

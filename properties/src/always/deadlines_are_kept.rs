@@ -62,7 +62,7 @@ type Lane = (ServiceName, Key);
 
 /// Judges [`PROMISE`].
 #[derive(Debug, Clone, Default)]
-pub struct DeadlinesAreKept {
+pub(crate) struct DeadlinesAreKept {
     lanes: BTreeMap<Lane, BTreeMap<Position, OpenDelivery>>,
     /// The lane of each open position, by service.
     keys: Unordered<(ServiceName, Position), Key>,

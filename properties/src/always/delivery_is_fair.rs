@@ -30,7 +30,7 @@ use crate::{
 };
 
 /// What is promised.
-pub const PROMISE: Promise = Promise {
+pub(crate) const PROMISE: Promise = Promise {
     name: "delivery_is_fair",
     sentence: "while an event is ready, its instance gets at most two turns of later events of any other key",
     source: "ARCHITECTURE.md, promise 26",

@@ -19,7 +19,7 @@ use crate::{
 };
 
 /// What is promised.
-pub const PROMISE: Promise = Promise {
+pub(crate) const PROMISE: Promise = Promise {
     name: "ending_is_orderly",
     sentence: "what was completed is not delivered again, not even by the next bus after an orderly shutdown",
     source: "ARCHITECTURE.md, promise 19",
@@ -27,7 +27,7 @@ pub const PROMISE: Promise = Promise {
 
 /// Judges [`PROMISE`].
 #[derive(Debug, Clone, Default)]
-pub struct EndingIsOrderly {
+pub(crate) struct EndingIsOrderly {
     /// The nodes that are shutting down, each with the deliveries that were open when its shutdown began.
     ending: BTreeMap<NodeName, BTreeSet<(ServiceName, Position)>>,
     /// How many of those deliveries were done by the time their bus had stopped.

@@ -33,7 +33,7 @@ use crate::{
 };
 
 /// What is promised.
-pub const PROMISE: Promise = Promise {
+pub(crate) const PROMISE: Promise = Promise {
     name: "expectations_hold",
     sentence: "the expectations and guards of a batch were true at its commit, and the batch is in the log whole or \
                not at all",
@@ -73,7 +73,7 @@ type Waiting = BTreeMap<(u64, BatchId), VecDeque<Open>>;
 
 /// Judges [`PROMISE`].
 #[derive(Debug, Clone, Default)]
-pub struct ExpectationsHold {
+pub(crate) struct ExpectationsHold {
     /// Batches that may yet enter the log, by their first event's id.
     batches: Unordered<EventId, Vec<Batch>>,
     waiting: BTreeMap<NodeName, Waiting>,

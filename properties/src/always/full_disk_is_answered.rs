@@ -19,7 +19,7 @@ use crate::{
 };
 
 /// What is promised.
-pub const PROMISE: Promise = Promise {
+pub(crate) const PROMISE: Promise = Promise {
     name: "full_disk_is_answered",
     sentence: "while the disk has no room for a bus to start, every publish gets the response `throttled`, nothing \
                is delivered, and nothing enters the log",
@@ -28,7 +28,7 @@ pub const PROMISE: Promise = Promise {
 
 /// Judges [`PROMISE`].
 #[derive(Debug, Clone, Default)]
-pub struct FullDiskIsAnswered {
+pub(crate) struct FullDiskIsAnswered {
     /// The nodes whose disk is full, and since when.
     full: BTreeMap<NodeName, Moment>,
     /// The publishes that such a node has received and not answered, by node, connection and request.

@@ -31,7 +31,7 @@ use crate::{
 };
 
 /// What is promised.
-pub const PROMISE: Promise = Promise {
+pub(crate) const PROMISE: Promise = Promise {
     name: "lane_order",
     sentence: "a lane's events are completed in version order, none is passed over except by a skip, and nothing of \
                a parked lane is delivered but a probe",
@@ -51,7 +51,7 @@ struct Lane {
 
 /// Judges [`PROMISE`].
 #[derive(Debug, Clone)]
-pub struct LaneOrder {
+pub(crate) struct LaneOrder {
     /// Whether a lane may have several deliveries open.
     allows_window: bool,
     cursors: Cursors,
@@ -120,7 +120,7 @@ impl Observer for LaneOrder {
 
 impl LaneOrder {
     /// For a bus with these limits.
-    pub fn new(limits: &Limits) -> Self {
+    pub(crate) fn new(limits: &Limits) -> Self {
         Self {
             allows_window: limits.lane_open_max > 1,
             cursors: Cursors::default(),

@@ -45,7 +45,7 @@ use crate::{
 };
 
 /// What is promised.
-pub const PROMISE: Promise = Promise {
+pub(crate) const PROMISE: Promise = Promise {
     name: "lanes_are_independent",
     sentence: "an event whose lane is free is delivered to a ready instance with credit within the next three \
                commits, whatever other lanes do",
@@ -81,7 +81,7 @@ struct Service {
 
 /// Judges [`PROMISE`].
 #[derive(Debug, Clone)]
-pub struct LanesAreIndependent {
+pub(crate) struct LanesAreIndependent {
     pending_max: usize,
     members: Members,
     services: BTreeMap<ServiceName, Service>,
@@ -170,7 +170,7 @@ impl Observer for LanesAreIndependent {
 
 impl LanesAreIndependent {
     /// For a bus with these limits.
-    pub fn new(limits: &Limits) -> Self {
+    pub(crate) fn new(limits: &Limits) -> Self {
         Self {
             pending_max: limits.service_pending_max,
             members: Members::default(),

@@ -19,7 +19,7 @@ use crate::{
 };
 
 /// What is promised.
-pub const PROMISE: Promise = Promise {
+pub(crate) const PROMISE: Promise = Promise {
     name: "no_duplicate_processing",
     sentence: "within an incarnation, the versions applied to a key's state are consecutive over the service's types: \
                none twice, none missed",
@@ -31,7 +31,7 @@ type States = Unordered<Key, (Version, Moment)>;
 
 /// Judges [`PROMISE`].
 #[derive(Debug, Clone, Default)]
-pub struct NoDuplicateProcessing {
+pub(crate) struct NoDuplicateProcessing {
     /// States are tracked by incarnation, because a previous one may still be alive and not know that it was replaced.
     incarnations: BTreeMap<ServiceName, BTreeMap<InstanceName, BTreeMap<u64, States>>>,
     hydrated: u64,
@@ -132,7 +132,7 @@ impl NoDuplicateProcessing {
             let message = format!(
                 "{} to a state of version {after}, but the version that went into that state last is {before}{}",
                 describe(),
-                last.map(|(_, when)| format!(" ({when})")).unwrap_or_default()
+                last.map_or_default(|(_, when)| format!(" ({when})"))
             );
             return PROMISE.broken(record, message, &earlier);
         }

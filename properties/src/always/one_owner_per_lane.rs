@@ -25,7 +25,7 @@ use crate::{
 };
 
 /// What is promised.
-pub const PROMISE: Promise = Promise {
+pub(crate) const PROMISE: Promise = Promise {
     name: "one_owner_per_lane",
     sentence: "no two deliveries of a lane exist whose completion would both commit, and a lane with an open delivery \
                stays with its owner until that leaves or is late",
@@ -46,7 +46,7 @@ struct LastDelivery {
 
 /// Judges [`PROMISE`].
 #[derive(Debug, Clone, Default)]
-pub struct OneOwnerPerLane {
+pub(crate) struct OneOwnerPerLane {
     lanes: BTreeMap<ServiceName, Unordered<Key, LastDelivery>>,
     /// The newest term that a bus recovered with, and when.
     term: (Term, Moment),

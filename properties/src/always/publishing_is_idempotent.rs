@@ -20,7 +20,7 @@ use crate::{
 };
 
 /// What is promised.
-pub const PROMISE: Promise = Promise {
+pub(crate) const PROMISE: Promise = Promise {
     name: "publishing_is_idempotent",
     sentence: "an event id enters the log at most once, however often it is sent, and every receipt names the same \
                position",
@@ -29,7 +29,7 @@ pub const PROMISE: Promise = Promise {
 
 /// Judges [`PROMISE`].
 #[derive(Debug, Clone, Default)]
-pub struct PublishingIsIdempotent {
+pub(crate) struct PublishingIsIdempotent {
     /// When each position got the receipt `accepted`. Every later receipt must be `duplicate`.
     accepted: BTreeMap<Position, Moment>,
     duplicates: u64,
@@ -91,7 +91,7 @@ impl PublishingIsIdempotent {
         self.checks += 1;
         match known.log().position_of(id) {
             Some(first) if first != position => {
-                let entered = known.log().at(first).map(|entry| entry.durable).unwrap_or_default();
+                let entered = known.log().at(first).map_or_default(|entry| entry.durable);
                 let message = format!(
                     "event {id} entered the log at position {position}, and had entered it at position {first} ({entered})"
                 );

@@ -56,7 +56,7 @@ struct Sample {
 
 /// Judges [`PROMISE`]. Later digests are compared with the first one that was seen.
 #[derive(Debug, Clone, Default)]
-pub struct RebuildEqualsLive {
+pub(crate) struct RebuildEqualsLive {
     /// The first sample of each state: by release and version of the service's code, then by key and version.
     states: BTreeMap<(Release, u32), Unordered<Key, BTreeMap<Version, Sample>>>,
     /// The first sample of each view, by release and position.

@@ -25,7 +25,7 @@ use crate::{
 };
 
 /// What is promised.
-pub const PROMISE: Promise = Promise {
+pub(crate) const PROMISE: Promise = Promise {
     name: "releases_work_side_by_side",
     sentence: "a service takes the types of all its releases until an administrator gives one up, and an instance gets \
                only the types that it has declared",
@@ -34,7 +34,7 @@ pub const PROMISE: Promise = Promise {
 
 /// Judges [`PROMISE`].
 #[derive(Debug, Clone, Default)]
-pub struct ReleasesWorkSideBySide {
+pub(crate) struct ReleasesWorkSideBySide {
     /// The types that each service took before the commit that is being judged.
     types: BTreeMap<ServiceName, Vec<Taken>>,
     checks: u64,

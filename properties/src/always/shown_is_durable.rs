@@ -25,7 +25,7 @@ use crate::{
 };
 
 /// What is promised.
-pub const PROMISE: Promise = Promise {
+pub(crate) const PROMISE: Promise = Promise {
     name: "shown_is_durable",
     sentence: "every event, receipt or response was durable before anyone saw it, and keeps its position",
     source: "ARCHITECTURE.md, promise 1",
@@ -33,7 +33,7 @@ pub const PROMISE: Promise = Promise {
 
 /// Judges [`PROMISE`].
 #[derive(Debug, Clone, Default)]
-pub struct ShownIsDurable {
+pub(crate) struct ShownIsDurable {
     /// The last position that anyone was shown, and when.
     shown: (Position, Moment),
     /// The term from the last time that the whole store was read.
@@ -406,7 +406,7 @@ impl FrameCheck<'_> {
             self.node(),
             self.connection,
             self.log().end(),
-            last.map(|last| format!(" ({last})")).unwrap_or_default()
+            last.map_or_default(|last| format!(" ({last})"))
         );
         PROMISE.broken(self.record, message, &last.into_iter().collect::<Vec<_>>())
     }

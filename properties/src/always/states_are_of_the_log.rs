@@ -22,7 +22,7 @@ use crate::{
 };
 
 /// What is promised.
-pub const PROMISE: Promise = Promise {
+pub(crate) const PROMISE: Promise = Promise {
     name: "states_are_of_the_log",
     sentence: "after a backup has replaced the store, events are applied only to states and views that were built \
                from the present log",
@@ -44,7 +44,7 @@ type Incarnation = (ServiceName, InstanceName, u64);
 
 /// Judges [`PROMISE`].
 #[derive(Debug, Clone, Default)]
-pub struct StatesAreOfTheLog {
+pub(crate) struct StatesAreOfTheLog {
     /// The progress of each state, by key. The view has the key `None`.
     incarnations: BTreeMap<Incarnation, Unordered<Option<Key>, FoldProgress>>,
     replaced: u64,

@@ -25,7 +25,7 @@ use crate::{
 };
 
 /// What is promised.
-pub const PROMISE: Promise = Promise {
+pub(crate) const PROMISE: Promise = Promise {
     name: "timers_fire_once",
     sentence: "a timer's event enters the log once, not before it is due, in the correlation that set it; never after the \
                timer was replaced or cancelled",

@@ -22,7 +22,7 @@ use crate::{
 };
 
 /// What is promised.
-pub const PROMISE: Promise = Promise {
+pub(crate) const PROMISE: Promise = Promise {
     name: "tokens_are_obeyed",
     sentence: "where tokens are required, a connection can only do what its token allows, and one without a valid \
                token is disconnected with the reason",
@@ -31,7 +31,7 @@ pub const PROMISE: Promise = Promise {
 
 /// Judges [`PROMISE`]. It matches name patterns with code of its own, so that a mistake in the bus's code is noticed.
 #[derive(Debug, Clone, Default)]
-pub struct TokensAreObeyed {
+pub(crate) struct TokensAreObeyed {
     checks: u64,
     /// The rights of the token that each connection of a bus has presented, and since when.
     granted: BTreeMap<(NodeName, u64), (Rights, Moment)>,

@@ -18,7 +18,7 @@ use crate::{
 };
 
 /// What is promised.
-pub const PROMISE: Promise = Promise {
+pub(crate) const PROMISE: Promise = Promise {
     name: "versions_are_gap_free",
     sentence: "a key's versions are 1..n and the log's positions are 1..m, without gap or repeat, in the same order",
     source: "ARCHITECTURE.md, promise 2",
@@ -26,7 +26,7 @@ pub const PROMISE: Promise = Promise {
 
 /// Judges [`PROMISE`].
 #[derive(Debug, Clone, Default)]
-pub struct VersionsAreGapFree {
+pub(crate) struct VersionsAreGapFree {
     end: (Position, Moment),
     heads: Unordered<Key, (Version, Moment)>,
     checks: u64,
@@ -65,7 +65,7 @@ impl VersionsAreGapFree {
     /// Starts over from a log that has replaced the previous one.
     fn reset(&mut self, log: &Log) {
         let entries = log.entries();
-        self.end = entries.last().map(|entry| (entry.event.position, entry.durable)).unwrap_or_default();
+        self.end = entries.last().map_or_default(|entry| (entry.event.position, entry.durable));
         self.heads =
             entries.iter().map(|entry| (entry.event.key.clone(), (entry.event.version, entry.durable))).collect();
     }

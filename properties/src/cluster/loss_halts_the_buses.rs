@@ -19,7 +19,7 @@ use crate::{
 };
 
 /// What is promised.
-pub const PROMISE: Promise = Promise {
+pub(crate) const PROMISE: Promise = Promise {
     name: "loss_halts_the_buses",
     sentence: "a bus that knows of a write which the database has lost writes nothing more and halts all buses; without \
                a loss none does",
@@ -44,7 +44,7 @@ struct Process {
 
 /// Judges [`PROMISE`].
 #[derive(Debug, Clone, Default)]
-pub struct LossHaltsTheBuses {
+pub(crate) struct LossHaltsTheBuses {
     processes: BTreeMap<NodeName, Process>,
     last_write: u64,
     /// The numbers of the writes that were lost since the last halt.

@@ -17,7 +17,7 @@ use crate::{
 };
 
 /// What is promised.
-pub const PROMISE: Promise = Promise {
+pub(crate) const PROMISE: Promise = Promise {
     name: "one_bus_writes",
     sentence: "only writes of the bus that took over last enter the database, and each takeover raises the term",
     source: "ARCHITECTURE.md, promise 22",
@@ -35,7 +35,7 @@ struct LeadChange {
 
 /// Judges [`PROMISE`].
 #[derive(Debug, Clone, Default)]
-pub struct OneBusWrites {
+pub(crate) struct OneBusWrites {
     changes: Vec<LeadChange>,
     checks: u64,
 }

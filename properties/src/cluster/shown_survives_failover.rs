@@ -17,7 +17,7 @@ use crate::{
 };
 
 /// What is promised.
-pub const PROMISE: Promise = Promise {
+pub(crate) const PROMISE: Promise = Promise {
     name: "shown_survives_failover",
     sentence: "every bus shows readers the replicated log, without a gap and as far as they demand, and an honest \
                failover keeps it",
@@ -26,7 +26,7 @@ pub const PROMISE: Promise = Promise {
 
 /// Judges [`PROMISE`].
 #[derive(Debug, Clone, Default)]
-pub struct ShownSurvivesFailover {
+pub(crate) struct ShownSurvivesFailover {
     /// The last position that a reader was shown, and when.
     shown: (Position, Moment),
     checks: u64,

@@ -18,7 +18,7 @@ use crate::{
 };
 
 /// What is promised.
-pub const PROMISE: Promise = Promise {
+pub(crate) const PROMISE: Promise = Promise {
     name: "takeover_is_timely",
     sentence: "if some bus and the database are well, a bus leads within 1.5 s of the last write of the former leader, \
                and within 0.3 s of a handover",
@@ -32,7 +32,7 @@ const HANDOVER: Duration = Duration::from_millis(300);
 
 /// Judges [`PROMISE`].
 #[derive(Debug, Clone, Default)]
-pub struct TakeoverIsTimely {
+pub(crate) struct TakeoverIsTimely {
     /// The last sign that a leader is working.
     last_work: Moment,
     /// The bus that handed over the lead with that write, if it did.

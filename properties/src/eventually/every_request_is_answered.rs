@@ -18,7 +18,7 @@ use crate::{
 };
 
 /// What is promised.
-pub const PROMISE: Promise = Promise {
+pub(crate) const PROMISE: Promise = Promise {
     name: "every_request_is_answered",
     sentence: "once the faults have stopped, every request gets its response",
     source: "ARCHITECTURE.md, liveness",
@@ -39,7 +39,7 @@ struct LastAttempt {
 
 /// Judges [`PROMISE`].
 #[derive(Debug, Clone, Default)]
-pub struct EveryRequestIsAnswered {
+pub(crate) struct EveryRequestIsAnswered {
     /// Operations without an answer.
     unanswered: BTreeMap<u64, LastAttempt>,
     healed: Option<Moment>,

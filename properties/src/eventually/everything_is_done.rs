@@ -26,7 +26,7 @@ pub const PROMISE: Promise = Promise {
 
 /// Judges [`PROMISE`], at the end, by one walk over the log for each service.
 #[derive(Debug, Clone, Default)]
-pub struct EverythingIsDone {
+pub(crate) struct EverythingIsDone {
     /// When the faults stopped, and how many microseconds were then allowed for catching up.
     healed: Option<(Moment, u64)>,
     with_backlog: u64,

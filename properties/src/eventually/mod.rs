@@ -5,5 +5,5 @@
 pub mod every_request_is_answered;
 pub mod everything_is_done;
 
-pub use every_request_is_answered::EveryRequestIsAnswered;
-pub use everything_is_done::EverythingIsDone;
+pub(crate) use every_request_is_answered::EveryRequestIsAnswered;
+pub(crate) use everything_is_done::EverythingIsDone;

@@ -176,7 +176,7 @@ impl Model {
         let lane = self.log.lane(service, &event.key);
         let parked = lane.is_some_and(|lane| lane.parked.is_some());
         must!(!parked, "parked lanes are silent", "{} is delivered, {lane:?}", describe(service, event));
-        let types = self.log.services().get(service).map(|record| record.types.clone()).unwrap_or_default();
+        let types = self.log.services().get(service).map_or_default(|record| record.types.clone());
         must!(self.log.takes(service, event), "types", "{} is not taken", describe(service, event));
         let previous = self.log.previous(&types, event);
         must!(
@@ -415,7 +415,7 @@ impl Model {
             version: event.version,
             position: event.position,
             token: deliver.token,
-            types: self.log.services().get(service).map(|record| record.types.clone()).unwrap_or_default(),
+            types: self.log.services().get(service).map_or_default(|record| record.types.clone()),
             renewed: self.quiet_at,
             is_active: true,
             failed: false,

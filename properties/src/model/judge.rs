@@ -74,7 +74,7 @@ impl Speaker {
     }
 
     /// Whether `logged` is what `event` would become if this speaker sent it.
-    pub fn same(&self, log: &Log, batch: &[NewEvent], event: &NewEvent, logged: &Event) -> bool {
+    pub(crate) fn same(&self, log: &Log, batch: &[NewEvent], event: &NewEvent, logged: &Event) -> bool {
         self.same_as_of(Position(logged.position.0 - 1), log, batch, event, logged)
     }
 

@@ -63,7 +63,7 @@ impl Log {
     /// A key's latest version at a position, and the event there.
     pub fn head(&self, key: &Key, through: Position) -> (Version, Option<&Arc<Event>>) {
         let last = self.through(through).iter().rev().find(|event| event.key == *key);
-        (last.map(|event| event.version).unwrap_or_default(), last)
+        (last.map_or_default(|event| event.version), last)
     }
 
     /// All services.
@@ -104,7 +104,7 @@ impl Log {
     pub fn previous(&self, types: &[Taken], event: &Event) -> Version {
         let before = self.through(Position(event.position.0 - 1)).iter().rev();
         let mut earlier = before.filter(|earlier| earlier.key == event.key && has_type(types, earlier));
-        earlier.next().map(|earlier| earlier.version).unwrap_or_default()
+        earlier.next().map_or_default(|earlier| earlier.version)
     }
 
     /// The events that a completion has produced, as its response names them.
@@ -127,7 +127,7 @@ impl Log {
     }
 
     /// Hands out a term to another bus than the one that writes.
-    pub fn hand_out_term(&mut self) -> Term {
+    pub(crate) fn hand_out_term(&mut self) -> Term {
         self.term = Term(self.term.0 + 1);
         self.sequence = 0;
         self.term

@@ -122,12 +122,12 @@ pub struct Marks(BTreeMap<Mark, u64>);
 
 impl Marks {
     /// Counts the situation once more.
-    pub fn reach(&mut self, mark: Mark) {
+    pub(crate) fn reach(&mut self, mark: Mark) {
         *self.0.entry(mark).or_default() += 1;
     }
 
     /// How often it was reached.
-    pub fn count(&self, mark: Mark) -> u64 {
+    pub(crate) fn count(&self, mark: Mark) -> u64 {
         self.0.get(&mark).copied().unwrap_or_default()
     }
 

@@ -12,7 +12,7 @@ use dacapo_core::{
         history::{EntryType, History, Operation},
     },
 };
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::run::Run;
 
@@ -45,7 +45,7 @@ impl Bar {
 }
 
 /// Renders the section, or returns `None` if no client's operation leads to a violation.
-pub fn section(run: &Run) -> Option<Markup> {
+pub fn section(run: &Run) -> Option<Html> {
     let bars = collect_bars(run)?;
     let ends = bars.iter().flat_map(|bar| [Some(bar.began), bar.ended]).flatten();
     let steps: BTreeSet<u64> = ends.map(|(step, _)| step).collect();

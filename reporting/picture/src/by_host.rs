@@ -12,7 +12,7 @@ use dacapo_core::{
     narrate,
     trace::{InProgram, Record, What},
 };
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::{
     detail::{Action, Detail, Kind},
@@ -45,7 +45,7 @@ pub struct ByHost<'a> {
 
 impl<'a> ByHost<'a> {
     /// Prepares a run.
-    pub fn of(run: &'a Run, rows: &'a Rows) -> Self {
+    pub(crate) fn of(run: &'a Run, rows: &'a Rows) -> Self {
         Self {
             run,
             rows,
@@ -74,7 +74,7 @@ impl<'a> ByHost<'a> {
     }
 
     /// The names over the lanes.
-    pub fn head(&self) -> Markup {
+    pub(crate) fn head(&self) -> Html {
         html! {
             div.hosthead {
                 div .names .upright[self.lanes.len() > FLAT_NAMES_MAX] .some[self.lanes.len() > FLAT_NAMES_MAX / 2] {
@@ -89,7 +89,7 @@ impl<'a> ByHost<'a> {
 
     /// Renders the rows `from..to`. `anchor` is the step that the reader has selected.
     /// A violation's banner follows the row of its step, or comes first if there is no such row.
-    pub fn window(&self, from: usize, to: usize, anchor: Option<u64>) -> Markup {
+    pub(crate) fn window(&self, from: usize, to: usize, anchor: Option<u64>) -> Html {
         let (point, anchor) = (self.row_of(self.run.point()), anchor.and_then(|anchor| self.row_of(anchor)));
         html! {
             @if let Some(violation) = self.run.manifest.violation.as_ref().filter(|_| point.is_none() && from == 0) { (violation_banner(violation)) }
@@ -108,7 +108,7 @@ impl<'a> ByHost<'a> {
         self.rows.rows.partition_point(|row| row.step <= step).checked_sub(1)
     }
 
-    fn row(&self, row: &Row, is_selected: bool) -> Markup {
+    fn row(&self, row: &Row, is_selected: bool) -> Html {
         // A fold stands for the steps `step..=through`, and so has no single record.
         let record = self.run.at(row.step).filter(|_| row.kind != RowKind::Fold);
         let is_start_up = row.step < self.first_step
@@ -131,7 +131,7 @@ impl<'a> ByHost<'a> {
         }
     }
 
-    fn action(&self, above: &Row, action: &Action) -> Markup {
+    fn action(&self, above: &Row, action: &Action) -> Html {
         let named = |name: &str| self.lanes.hosts.iter().flatten().find(|host| host.as_str() == name);
         let Some(node) = named(&action.host).cloned() else { return html! {} };
         // The action lies between two steps, so its row covers no step, and no uptime, wait or fault begins or ends in it.
@@ -177,7 +177,7 @@ impl<'a> ByHost<'a> {
     }
 
     /// Draws the lanes for one row: which hosts run, wait or are hit by a fault, and the row's arrow and mark.
-    fn draw_lanes(&self, row: &Row, ends: Option<(usize, usize)>) -> Markup {
+    fn draw_lanes(&self, row: &Row, ends: Option<(usize, usize)>) -> Html {
         // Returns the top and the height of the part of the row that the steps `from..=to` cover, if any. They begin or end at its mark.
         let extent = |from: u64, to: u64| {
             let begins = row.step <= from && from <= row.through;
@@ -234,13 +234,13 @@ impl<'a> ByHost<'a> {
 
     /// Returns the columns that a fault hits. A fault that names no host hits all of them.
     fn columns_hit_by(&self, fault: u32) -> Vec<usize> {
-        let hosts = self.faults.get(&fault).map(|fault| fault.hosts.as_slice()).unwrap_or_default();
+        let hosts = self.faults.get(&fault).map_or_default(|fault| fault.hosts.as_slice());
         let named = |lane: &NodeName| hosts.is_empty() || hosts.iter().any(|host| host == lane.as_str());
         (0..).zip(&self.lanes.hosts).filter(|(_, lane)| lane.iter().any(named)).map(|(column, _)| column).collect()
     }
 
     /// Describes a record in words, with the message that carried it.
-    fn describe(&self, row: &Row, record: &Record) -> Markup {
+    fn describe(&self, row: &Row, record: &Record) -> Html {
         let message = self.message(row);
         let fault = |id: &u32| self.faults.get(id).map_or_else(|| format!("fault {id}"), |fault| fault.text.clone());
         match &record.what {
@@ -267,7 +267,7 @@ impl<'a> ByHost<'a> {
     }
 }
 
-fn violation_banner(violation: &Violation) -> Markup {
+fn violation_banner(violation: &Violation) -> Html {
     html! {
         div.violated data-problem-mark="" {
             b { (violation.property) " is violated" @if violation.has_sentence() { ": " (reworded(&violation.sentence)) } }
@@ -277,7 +277,7 @@ fn violation_banner(violation: &Violation) -> Markup {
 }
 
 /// Renders the form that filters rows. It is submitted to the viewer at `action`. A file has `None`, and filters by script.
-pub fn filter(run: &Run, action: Option<&str>, host: Option<&str>, text: Option<&str>) -> Markup {
+pub fn filter(run: &Run, action: Option<&str>, host: Option<&str>, text: Option<&str>) -> Html {
     let mut services: BTreeMap<NodeName, Vec<NodeName>> = BTreeMap::new();
     for node in crate::run::lanes(&run.records) {
         services.entry(service_of(&node)).or_default().push(node);
@@ -298,8 +298,8 @@ pub fn filter(run: &Run, action: Option<&str>, host: Option<&str>, text: Option<
 }
 
 /// What signs and lines mean.
-pub fn legend() -> Markup {
-    let sign = |inner: Markup| html! { svg width="26" height="14" aria-hidden="true" { (inner) } };
+pub(crate) fn legend() -> Html {
+    let sign = |inner: Html| html! { svg width="26" height="14" aria-hidden="true" { (inner) } };
     html! {
         p.legend {
             span.line { (sign(html! { line.alive x1="13" x2="13" y1="0" y2="14" {} })) "running" }

@@ -95,7 +95,7 @@ impl Declared {
         }
         let (change, account) = (self.change(event)?, self.account(&event.key)?);
         let direction = if change < 0 { "out of" } else { "into" };
-        let why = self.why(event).map(|why| format!(", {why}")).unwrap_or_default();
+        let why = self.why(event).map_or_default(|why| format!(", {why}"));
         Some(format!("{} {direction} {account}{why}", self.shown(change.abs())))
     }
 
@@ -107,7 +107,7 @@ impl Declared {
 
     /// Cuts a sentence at its first semicolon and formats its amounts: `holds £54.99, £116.12 are needed`.
     /// Returns `None` unless it has a number that is followed by the name of an amount field, as in `5499 pence`.
-    pub fn reworded(&self, sentence: &str) -> Option<String> {
+    pub(crate) fn reworded(&self, sentence: &str) -> Option<String> {
         let words: Vec<&str> = sentence.split(';').next()?.split(' ').collect();
         let (mut rest, mut reworded, mut has_amount) = (&words[..], Vec::new(), false);
         while let [word, after @ ..] = rest {

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use dacapo_core::NodeName;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::{
     run::{Fate, Message, Row, RowKind, Rows, Run, Way},
@@ -172,7 +172,7 @@ impl<'a> Diagram<'a> {
     }
 
     /// The names over the lanes.
-    pub fn head(&self) -> Markup {
+    pub fn head(&self) -> Html {
         let width = self.width();
         html! {
             svg.spacehead xmlns="http://www.w3.org/2000/svg" width=(width) height=(Self::HEAD) viewBox={ "0 0 " (width) " " (Self::HEAD) } {
@@ -200,7 +200,7 @@ impl<'a> Diagram<'a> {
     }
 
     /// How high a window is.
-    pub fn height(&self, from: usize, to: usize) -> i32 {
+    pub(crate) fn height(&self, from: usize, to: usize) -> i32 {
         self.layout(from, to).height
     }
 
@@ -221,7 +221,7 @@ impl<'a> Diagram<'a> {
     }
 
     /// Renders the rows `from..to`. `anchor` is the step that the reader has selected.
-    pub fn window(&self, from: usize, to: usize, anchor: Option<u64>) -> Markup {
+    pub fn window(&self, from: usize, to: usize, anchor: Option<u64>) -> Html {
         let window = self.layout(from, to);
         let width = self.width();
         html! {
@@ -241,7 +241,7 @@ impl<'a> Diagram<'a> {
     }
 
     /// Draws each fault as a band in its slot and over the hosts that it hits. Cuts and wrong clocks are drawn where it begins.
-    fn draw_faults(&self, window: &Window<'_>) -> Markup {
+    fn draw_faults(&self, window: &Window<'_>) -> Html {
         let texts: BTreeMap<u32, &crate::run::Fault> =
             self.run.manifest.faults.iter().map(|fault| (fault.id, fault)).collect();
         html! {
@@ -253,14 +253,14 @@ impl<'a> Diagram<'a> {
                     g .fault .needed[known.is_some_and(|fault| fault.needed == Some(true))] {
                         @if let Some(known) = known { title { "#" (fault) " " (known.text) } }
                         rect x=(x) y=(y1) width=(SLOT_WIDTH - 3) height=((y2 - y1).max(6)) rx="3" {}
-                        @for host in known.map(|fault| fault.hosts.as_slice()).unwrap_or_default() {
+                        @for host in known.map_or_default(|fault| fault.hosts.as_slice()) {
                             @if let Some(column) = self.host_x(host) {
                                 rect.struck x=(column - 16) y=(y1) width="32" height=((y2 - y1).max(6)) {}
                             }
                         }
                         @if window.contains(*from) {
                             text transform={ "translate(" (x + 8) " " (y1 + 4) ") rotate(90)" } { "#" (fault) }
-                            @for (index, way) in (0..).zip(known.map(|fault| fault.cut.as_slice()).unwrap_or_default()) {
+                            @for (index, way) in (0..).zip(known.map_or_default(|fault| fault.cut.as_slice())) {
                                 (self.draw_cut(way, y1 + 6 + index * 9))
                             }
                             @if let Some((known, clock)) = known.and_then(|fault| Some((fault, fault.clock.as_ref()?))) {
@@ -278,7 +278,7 @@ impl<'a> Diagram<'a> {
     }
 
     /// Draws a direction in which the network is cut: an arrow crossed by a bar, between the two closest hosts.
-    fn draw_cut(&self, way: &Way, y: i32) -> Markup {
+    fn draw_cut(&self, way: &Way, y: i32) -> Html {
         let columns = |hosts: &[String]| -> Vec<i32> { hosts.iter().filter_map(|host| self.host_x(host)).collect() };
         let (from, to) = (columns(&way.from), columns(&way.to));
         let pairs = from.iter().flat_map(|x1| to.iter().map(move |x2| (*x1, *x2)));
@@ -294,7 +294,7 @@ impl<'a> Diagram<'a> {
     }
 
     /// Draws who owned the selected keys, as a bar to the right of the owner's lane.
-    fn draw_owners(&self, window: &Window<'_>) -> Markup {
+    fn draw_owners(&self, window: &Window<'_>) -> Html {
         html! {
             @for owner in &self.rows.owners {
                 @if owner.from <= window.last_step() && window.first_step() <= owner.to {
@@ -309,7 +309,7 @@ impl<'a> Diagram<'a> {
         }
     }
 
-    fn draw_uptimes(&self, window: &Window<'_>) -> Markup {
+    fn draw_uptimes(&self, window: &Window<'_>) -> Html {
         html! {
             @for node in &self.lanes {
                 @let x = self.lane_x[node];
@@ -326,7 +326,7 @@ impl<'a> Diagram<'a> {
 
     /// Draws what is in progress at each node. Items of the same class that overlap in time are merged into one bar.
     /// Each class has its own offset from the lane and its own width, so that the classes can be told apart.
-    fn draw_open(&self, window: &Window<'_>) -> Markup {
+    fn draw_open(&self, window: &Window<'_>) -> Html {
         let mut bars: BTreeMap<(&NodeName, &str), Vec<Bar>> = BTreeMap::new();
         for open in &self.rows.open {
             let (y1, y2) = (self.edge(window, open.from), self.edge(window, open.to));
@@ -355,7 +355,7 @@ impl<'a> Diagram<'a> {
         }
     }
 
-    fn draw_messages(&self, window: &Window<'_>) -> Markup {
+    fn draw_messages(&self, window: &Window<'_>) -> Html {
         let mut seen: Vec<usize> = Vec::new();
         for row in window.rows.iter().filter(|row| row.kind != RowKind::Fold) {
             seen.extend(self.by_step.get(&row.step));
@@ -367,7 +367,7 @@ impl<'a> Diagram<'a> {
         }
     }
 
-    fn draw_message(&self, window: &Window<'_>, message: &Message) -> Markup {
+    fn draw_message(&self, window: &Window<'_>, message: &Message) -> Html {
         let x1 = self.lane_x.get(&message.from).copied().unwrap_or_default();
         let towards = message.to.as_ref().and_then(|to| self.lane_x.get(to)).copied();
         let y1 = self.y(window, message.sent);
@@ -394,7 +394,7 @@ impl<'a> Diagram<'a> {
     }
 
     /// Draws a row. Its own coordinates begin at its centre, so that the markup of rows differs as little as possible.
-    fn draw_row(&self, row: &Row, y: i32, anchor: Option<u64>) -> Markup {
+    fn draw_row(&self, row: &Row, y: i32, anchor: Option<u64>) -> Html {
         let x = self.lane_x.get(&row.node).copied();
         let text_x = self.text_x();
         let lines = wrap_text(row, self.chars_max);
@@ -419,7 +419,7 @@ impl<'a> Diagram<'a> {
     }
 
     /// Marks the step from which the run was bound to fail.
-    fn draw_blamed(&self, window: &Window<'_>) -> Markup {
+    fn draw_blamed(&self, window: &Window<'_>) -> Html {
         let Some(blamed) = self.run.manifest.blamed.as_ref().filter(|blamed| window.contains(blamed.step)) else {
             return html! {};
         };
@@ -433,7 +433,7 @@ impl<'a> Diagram<'a> {
         }
     }
 
-    fn draw_violation(&self, window: &Window<'_>) -> Markup {
+    fn draw_violation(&self, window: &Window<'_>) -> Html {
         let Some(violation) = &self.run.manifest.violation else { return html! {} };
         if !window.contains(self.run.point()) {
             return html! {};
@@ -470,7 +470,7 @@ fn class_of(kind: RowKind) -> &'static str {
 }
 
 /// Draws the mark that a row has on its node's lane.
-pub(crate) fn mark(row: &Row) -> Markup {
+pub(crate) fn mark(row: &Row) -> Html {
     html! {
         @match row.kind {
             RowKind::Commit => path.mark d="M-11 0h22" {},
@@ -485,7 +485,7 @@ pub(crate) fn mark(row: &Row) -> Markup {
 }
 
 /// Draws a clock symbol, with a label that says by how much the clock is wrong.
-fn wrong_clock(x: i32, y: i32, clock: &str) -> Markup {
+fn wrong_clock(x: i32, y: i32, clock: &str) -> Html {
     html! {
         g.wrong-clock transform={ "translate(" (x) " " (y) ")" } {
             circle r="6" {}

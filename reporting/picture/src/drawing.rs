@@ -1,6 +1,6 @@
 //! The picture of a run: the messages and events of a bus, or, without a bus, the hosts and their output.
 
-use maud::Markup;
+use maud::Html;
 
 use crate::{
     by_host::{self, ByHost},
@@ -52,7 +52,7 @@ impl<'a> Drawing<'a> {
     }
 
     /// The names over the lanes.
-    pub fn head(&self) -> Markup {
+    pub fn head(&self) -> Html {
         match self {
             Self::Spacetime(diagram) => diagram.head(),
             Self::ByHost(hosts) => hosts.head(),
@@ -60,7 +60,7 @@ impl<'a> Drawing<'a> {
     }
 
     /// Renders the rows `from..to`. `anchor` is the step that the reader has selected.
-    pub fn window(&self, from: usize, to: usize, anchor: Option<u64>) -> Markup {
+    pub fn window(&self, from: usize, to: usize, anchor: Option<u64>) -> Html {
         match self {
             Self::Spacetime(diagram) => diagram.window(from, to, anchor),
             Self::ByHost(hosts) => hosts.window(from, to, anchor),
@@ -68,7 +68,7 @@ impl<'a> Drawing<'a> {
     }
 
     /// How high a window is, in pixels.
-    pub fn height(&self, from: usize, to: usize) -> usize {
+    pub(crate) fn height(&self, from: usize, to: usize) -> usize {
         match self {
             Self::Spacetime(diagram) => diagram.height(from, to) as usize,
             Self::ByHost(_) => (to - from) * ROW_HEIGHT,
@@ -76,7 +76,7 @@ impl<'a> Drawing<'a> {
     }
 
     /// What its signs mean.
-    pub fn legend(&self) -> Markup {
+    pub fn legend(&self) -> Html {
         if self.is_by_host() { by_host::legend() } else { sections::legend() }
     }
 }

@@ -12,7 +12,7 @@ use dacapo_core::{
     trace::{Record, What},
     uri::encoded,
 };
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::{
     causes,
@@ -36,7 +36,7 @@ struct Failure<'a> {
 }
 
 /// Renders the section. `base` is the URL prefix of the pages of the run's log, if it has any.
-pub(crate) fn section(run: &Run, breach: &Breach, declared: Option<&Declared>, base: Option<&str>) -> Markup {
+pub(crate) fn section(run: &Run, breach: &Breach, declared: Option<&Declared>, base: Option<&str>) -> Html {
     let Some(violation) = &run.manifest.violation else { return html! {} };
     let records = &run.records[..run.records.partition_point(|record| record.step <= run.point())];
     let failure = Failure { run, breach, property: &violation.property, records };
@@ -113,7 +113,7 @@ impl Failure<'_> {
         }
     }
 
-    fn error_note(&self) -> Markup {
+    fn error_note(&self) -> Html {
         let Breach { message, line, read, ending, .. } = self.breach;
         html! {
             p.error {

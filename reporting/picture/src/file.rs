@@ -8,7 +8,7 @@ use std::{collections::BTreeSet, io::Read as _};
 use base64::prelude::*;
 use dacapo_core::narrate;
 use flate2::{Compression, bufread::ZlibEncoder};
-use maud::{DOCTYPE, Markup, PreEscaped, html};
+use maud::{DOCTYPE, Html, html};
 
 use crate::{
     bars, by_host,
@@ -25,12 +25,12 @@ use crate::{
 /// The diagram is split into windows of this many rows.
 const ROWS: usize = 80;
 /// The content security policy, which allows only what is in the file.
-pub const POLICY: &str = "default-src 'none'; style-src 'unsafe-inline'; script-src 'unsafe-inline'; img-src data:; base-uri 'none'; form-action 'none'";
+pub(crate) const POLICY: &str = "default-src 'none'; style-src 'unsafe-inline'; script-src 'unsafe-inline'; img-src data:; base-uri 'none'; form-action 'none'";
 
 /// Renders the page.
 ///
 /// `causes` are drawings of what caused the violation's events. Only a caller that has the log can provide them.
-pub fn page(run: &Run, detail: &Detail, declared: Option<&Declared>, causes: &[Markup]) -> String {
+pub fn page(run: &Run, detail: &Detail, declared: Option<&Declared>, causes: &[Html]) -> String {
     let title = match &run.manifest.violation {
         Some(violation) => format!("{}: {} is violated", run.manifest.name, violation.property),
         None => format!("{} passed", run.manifest.name),
@@ -82,14 +82,14 @@ pub fn page(run: &Run, detail: &Detail, declared: Option<&Declared>, causes: &[M
 }
 
 /// Renders a standalone page with its stylesheet and script inlined. `parts` are the ids and names that its header links to.
-pub fn alone(title: &str, parts: &[(&str, &str)], body: &Markup) -> String {
+pub fn alone(title: &str, parts: &[(&str, &str)], body: &Html) -> String {
     let page = html! {
         (DOCTYPE)
         html lang="en" {
             head {
                 (meta(title))
                 meta http-equiv="Content-Security-Policy" content=(POLICY);
-                style { (PreEscaped(STYLE)) }
+                style { (Html::from_already_escaped_const(STYLE)) }
             }
             body.file {
                 header.top {
@@ -100,14 +100,14 @@ pub fn alone(title: &str, parts: &[(&str, &str)], body: &Markup) -> String {
                 }
                 main #main tabindex="-1" { (without_direction_marks(body)) }
                 (notice())
-                script type="module" { (PreEscaped(SCRIPT)) }
+                script type="module" { (Html::from_already_escaped_const(SCRIPT)) }
             }
         }
     };
     page.into_string() + "\n"
 }
 
-fn violation_records(run: &Run) -> Markup {
+fn violation_records(run: &Run) -> Html {
     let Some(violation) = &run.manifest.violation else { return html! {} };
     let steps = violation.steps.iter().copied().chain([violation.step]);
     let mut seen = BTreeSet::new();
@@ -125,11 +125,11 @@ fn violation_records(run: &Run) -> Markup {
 }
 
 /// Renders all windows. The one with the step that the run is about is plain markup, and the others are compressed.
-fn diagram(run: &Run, rows: &Rows, diagram: &Drawing<'_>) -> Markup {
+fn diagram(run: &Run, rows: &Rows, diagram: &Drawing<'_>) -> Html {
     let point_row = rows.rows.partition_point(|row| row.through < run.point()).min(rows.rows.len().saturating_sub(1));
     let windows = rows.rows.len().div_ceil(ROWS).max(1);
     // A story that fits in one window gets no anchor, so that it is read from its beginning.
-    let anchor = Some(run.point()).filter(|_| windows > 1 || !diagram.is_by_host());
+    let anchor = (windows > 1 || !diagram.is_by_host()).then_some(run.point());
     let shown = point_row / ROWS;
     let end_row = |number: usize| ((number + 1) * ROWS).min(rows.rows.len());
     let window = |number: usize| diagram.window(number * ROWS, end_row(number), anchor);
@@ -156,9 +156,10 @@ fn diagram(run: &Run, rows: &Rows, diagram: &Drawing<'_>) -> Markup {
 }
 
 /// Compresses markup in the format that browsers call `deflate`, and encodes it as Base64.
-fn compress(markup: &Markup) -> String {
+fn compress(markup: &Html) -> String {
     let mut bytes = Vec::new();
-    let read = ZlibEncoder::new(markup.0.as_bytes(), Compression::default()).read_to_end(&mut bytes);
+    let read =
+        ZlibEncoder::new(markup.clone().into_string().as_bytes(), Compression::default()).read_to_end(&mut bytes);
     debug_assert!(read.is_ok(), "it reads from memory");
     BASE64_STANDARD.encode(bytes)
 }

@@ -1,7 +1,7 @@
 //! The parts that all pages share: the stylesheet, the script, the head, and the list of keyboard shortcuts.
 
 use dacapo_core::WallTime;
-use maud::{Markup, PreEscaped, html};
+use maud::{Html, html};
 
 use crate::words::day_and_clock;
 
@@ -29,7 +29,7 @@ const SHORTCUTS: &[(&str, &str)] = &[
 ];
 
 /// What stands in the head of a page.
-pub fn meta(title: &str) -> Markup {
+pub fn meta(title: &str) -> Html {
     html! {
         meta charset="utf-8";
         meta name="viewport" content="width=device-width, initial-scale=1";
@@ -40,7 +40,7 @@ pub fn meta(title: &str) -> Markup {
 }
 
 /// The logo: the musical sign for a repeat.
-pub fn brand() -> Markup {
+pub fn brand() -> Html {
     html! {
         svg.logo width="22" height="22" viewBox="0 0 24 24" aria-hidden="true" {
             path d="M4 4v16M8 4v16M8 12h0" {}
@@ -52,7 +52,7 @@ pub fn brand() -> Markup {
 }
 
 /// The buttons of every page. The script shows them.
-pub fn buttons() -> Markup {
+pub fn buttons() -> Html {
     html! {
         button.icon.zone type="button" data-do="zone" title="Change between UTC and local time" hidden { "UTC" }
         button.icon type="button" data-do="theme" title="Theme (t)" aria-label="Change between light and dark" hidden {
@@ -65,7 +65,7 @@ pub fn buttons() -> Markup {
 }
 
 /// Renders the area for the script's messages, and the dialog that lists the keyboard shortcuts.
-pub fn notice() -> Markup {
+pub fn notice() -> Html {
     html! {
         div #notice role="status" aria-live="polite" {}
         dialog #keys aria-label="Keys" {
@@ -77,7 +77,7 @@ pub fn notice() -> Markup {
 }
 
 /// Renders the table of keyboard shortcuts.
-pub fn keys() -> Markup {
+pub fn keys() -> Html {
     html! {
         table.keys { tbody {
             @for (key, meaning) in SHORTCUTS {
@@ -88,18 +88,18 @@ pub fn keys() -> Markup {
 }
 
 /// A figure with its name.
-pub fn figure(name: &str, value: &str) -> Markup {
+pub fn figure(name: &str, value: &str) -> Html {
     html! { div.figure { dt { (name) } dd { (value) } } }
 }
 
 /// Renders a time, with its day in a separate element.
-pub fn time(time: WallTime) -> Markup {
+pub fn time(time: WallTime) -> Html {
     let (day, clock) = day_and_clock(time);
     html! { time datetime={ (day) "T" (clock) "Z" } { span.day { (day) " " } (clock) } }
 }
 
 /// A drawing that opens fitted to the window. The script shows the buttons that zoom it.
-pub fn zoomable(label: &str, drawing: &Markup) -> Markup {
+pub fn zoomable(label: &str, drawing: &Html) -> Html {
     html! {
         div.zoom { @for (action, name, sign) in [("in", "Zoom in", "+"), ("out", "Zoom out", "−"), ("fit", "Fit the window", "Fit")] {
             button.icon type="button" data-do="zoom" value=(action) title=(name) aria-label=(name) hidden { (sign) }
@@ -110,12 +110,18 @@ pub fn zoomable(label: &str, drawing: &Markup) -> Markup {
 
 /// Escapes the characters that change the reading direction, so that no key can reverse a sentence. Attributes keep them,
 /// so links and copied commands stay correct. Tags are easy to find, since templates escape `<` and `>` in text and attributes.
-pub fn without_direction_marks(markup: &Markup) -> Markup {
+pub fn without_direction_marks(markup: &Html) -> Html {
     let is_mark = |letter| matches!(letter, '\u{61c}' | '\u{200e}' | '\u{200f}' | '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
-    let (mut shown, mut is_in_tag) = (String::with_capacity(markup.0.len()), false);
-    for letter in markup.0.chars() {
+    let markup = markup.clone().into_string();
+    let (mut shown, mut is_in_tag) = (String::with_capacity(markup.len()), false);
+    for letter in markup.chars() {
         is_in_tag = letter == '<' || (is_in_tag && letter != '>');
         if !is_in_tag && is_mark(letter) { shown.extend(letter.escape_unicode()) } else { shown.push(letter) }
     }
-    PreEscaped(shown)
+    Html::from_already_escaped(shown)
+}
+
+/// Whether a template has written nothing.
+pub fn is_blank(markup: &Html) -> bool {
+    markup.clone().into_string().is_empty()
 }

@@ -1,5 +1,7 @@
 //! Recorded runs as pictures: what happened on which node, as a diagram and as a page.
 //!
+//! This crate is internal to Dacapo. Its items change in any release.
+//!
 //! `dacapo view` and the reports of tests use this crate. It needs only the records of a run and no store, so tests
 //! can draw what they found without SQLite. `dacapo-reporting` adds the pages that need a log.
 //!

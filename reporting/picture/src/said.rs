@@ -1,7 +1,7 @@
 //! Renders the output of programs as text of a page.
 
 use dacapo_core::{Timestamp, readable::readable};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::{calendar, words::clipped};
 
@@ -12,7 +12,7 @@ const TOLERANCE_US: u64 = 50_000;
 const DAY_US: u64 = 86_400_000_000;
 
 /// Renders a program's text. A long text is cut, and expands on a click.
-pub(crate) fn full_text(text: &str) -> Markup {
+pub(crate) fn full_text(text: &str) -> Html {
     let text = readable(text);
     let short = clipped(&text, CHARS_MAX);
     html! {
@@ -22,7 +22,7 @@ pub(crate) fn full_text(text: &str) -> Markup {
 }
 
 /// Renders a log line without its timestamp if that matches `at`, which is shown beside it. Runs begin at midnight.
-pub(crate) fn log_line(text: &str, at: Timestamp) -> Markup {
+pub(crate) fn log_line(text: &str, at: Timestamp) -> Html {
     let text = readable(text);
     let stamped = text.trim_start().split_once(' ').and_then(|(stamp, rest)| {
         let time = calendar::parse(stamp).filter(|_| stamp.contains('T'))?;

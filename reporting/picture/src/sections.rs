@@ -6,7 +6,7 @@ use dacapo_core::{
     trace::history::History,
     uri::encoded,
 };
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::{
     declared::Declared,
@@ -25,7 +25,7 @@ const CHANGES_MAX: usize = 40;
 
 /// Renders the top of a run's page. If an id has failed, which `detail.breach` describes, it shows the suspect line and the
 /// id's events, and collapses the story.
-pub fn opening(run: &Run, detail: &Detail, declared: Option<&Declared>, base: Option<&str>) -> Markup {
+pub fn opening(run: &Run, detail: &Detail, declared: Option<&Declared>, base: Option<&str>) -> Html {
     let manifest = &run.manifest;
     let Some(violation) = &manifest.violation else {
         return html! { p.crumbs { "Run of " (manifest.scenario) } h1 { (manifest.name) " " span.faint { "passed" } } };
@@ -57,7 +57,7 @@ pub fn opening(run: &Run, detail: &Detail, declared: Option<&Declared>, base: Op
     }
 }
 
-fn suspects(diagnosis: &Diagnosis) -> Markup {
+fn suspects(diagnosis: &Diagnosis) -> Html {
     html! {
         @for (index, suspect) in diagnosis.suspects.iter().enumerate() { p.suspect {
             @if index == 0 { "Look at " } @else { "Or at " } strong { (suspect.source) } ", which " (suspect.role.words())
@@ -68,12 +68,12 @@ fn suspects(diagnosis: &Diagnosis) -> Markup {
 }
 
 /// Renders `part`, collapsed behind `title` if `is_closed`. An empty part gets no title.
-pub fn closed(is_closed: bool, title: &str, part: &Markup) -> Markup {
-    html! { @if is_closed && !part.0.is_empty() { details.closed { summary { (title) } (part) } } @else { (part) } }
+pub fn closed(is_closed: bool, title: &str, part: &Html) -> Html {
+    html! { @if is_closed && !crate::frame::is_blank(part) { details.closed { summary { (title) } (part) } } @else { (part) } }
 }
 
 /// Renders a run's figures, and the commands that repeat it.
-pub fn facts(run: &Run, base: Option<&str>) -> Markup {
+pub fn facts(run: &Run, base: Option<&str>) -> Html {
     let manifest = &run.manifest;
     html! {
         dl.figures {
@@ -100,7 +100,7 @@ pub fn facts(run: &Run, base: Option<&str>) -> Markup {
     }
 }
 
-fn commands(run: &Run) -> Markup {
+fn commands(run: &Run) -> Html {
     let manifest = &run.manifest;
     html! {
         div.commands {
@@ -118,7 +118,7 @@ fn commands(run: &Run) -> Markup {
 }
 
 /// What the signs of the space-time diagram mean.
-pub fn legend() -> Markup {
+pub(crate) fn legend() -> Html {
     html! {
         p.legend {
             span.line { svg width="26" height="12" aria-hidden="true" { path.message d="M1 6H20" {} path.head d="M25 6l-7 -4v8z" {} } "message" }
@@ -142,7 +142,7 @@ pub fn knowledge(
     step: u64,
     chosen: Option<Key>,
     link: &dyn Fn(&str) -> Option<String>,
-) -> Markup {
+) -> Html {
     let violation = run.manifest.violation.iter();
     let steps: Vec<u64> = violation.flat_map(|it| it.steps.iter().copied().chain([it.step])).collect();
     let is_chosen = chosen.is_some();
@@ -181,7 +181,7 @@ pub fn knowledge(
 }
 
 /// Renders a table cell with a key's version and balance.
-pub fn known(known: &Known, changed: bool, declared: Option<&Declared>) -> Markup {
+pub fn known(known: &Known, changed: bool, declared: Option<&Declared>) -> Html {
     html! {
         td .number .mono .changed[changed] .bad[known.balance.is_some_and(|balance| balance < 0)] {
             "@" (known.version) @if let Some((balance, declared)) = known.balance.zip(declared) { span.balance { " " (declared.shown(balance)) } }
@@ -190,7 +190,7 @@ pub fn known(known: &Known, changed: bool, declared: Option<&Declared>) -> Marku
 }
 
 /// The faults of the plan.
-pub fn faults(manifest: &Manifest) -> Markup {
+pub fn faults(manifest: &Manifest) -> Html {
     // The run of a test has no replay command from which a fault could be left out: the test is repeated as a whole.
     let can_leave_out = !manifest.replay.is_empty();
     html! {
@@ -217,7 +217,7 @@ pub fn faults(manifest: &Manifest) -> Markup {
 }
 
 /// Renders the operations that customers were to send, and the properties that had to hold.
-pub fn plan(run: &Run) -> Markup {
+pub fn plan(run: &Run) -> Html {
     let manifest = &run.manifest;
     html! {
         section.columns {

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use dacapo_core::{Key, invocation::Invocation, readable::readable};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::{
     detail::{Detail, values},
@@ -14,7 +14,7 @@ use crate::{
 const ROWS_MAX: usize = 40;
 
 /// Shows, up to `step`, each state of the `chosen` key, or else of the violation's keys, or else the latest of every key.
-pub fn section(run: &Run, detail: &Detail, step: u64, chosen: Option<&Key>) -> Markup {
+pub fn section(run: &Run, detail: &Detail, step: u64, chosen: Option<&Key>) -> Html {
     // An invocation that reports a state is a fold.
     let reported = detail.invocations.iter().filter(|fold| fold.state.is_some() && fold.step <= step);
     // The violation's keys are those that its text mentions.

@@ -12,11 +12,9 @@ use dacapo_core::{
     readable::readable,
     trace::{InProgram, What},
 };
-use maud::{Markup, html};
+use maud::{Html, html};
 
-#[doc(hidden)]
 pub use self::released::lines_of;
-pub use self::released::whole_sentences;
 use crate::{
     detail::{Action, Detail, Kind, Request},
     run::Run,
@@ -48,18 +46,17 @@ struct Steps<'a> {
 }
 
 /// Renders a story of which only the text is known.
-pub fn of_lines(lines: &[impl AsRef<str>]) -> Markup {
+pub fn of_lines(lines: &[impl AsRef<str>]) -> Html {
     without_run(&lines_of(lines, false))
 }
 
 /// A story whose run was not recorded.
-#[doc(hidden)]
-pub fn without_run(story: &[Line]) -> Markup {
+pub fn without_run(story: &[Line]) -> Html {
     story_markup(story, None)
 }
 
 /// Renders the story of a run. On another page than the run's own, each step links to the run's page at `address`.
-pub fn of_run(run: &Run, detail: &Detail, address: Option<&str>) -> Markup {
+pub fn of_run(run: &Run, detail: &Detail, address: Option<&str>) -> Html {
     let Some(violation) = &run.manifest.violation else { return html! {} };
     let (is_trial, steps) = (is_trial_difference(run), Steps::of(run, detail, address));
     let story = if detail.story.is_empty() { &lines_of(&violation.story(), is_trial) } else { &detail.story };
@@ -73,7 +70,7 @@ pub fn of_run(run: &Run, detail: &Detail, address: Option<&str>) -> Markup {
 }
 
 /// Lists a run's statements, commands and calls for searching. If there are too many, those nearest to the story are kept.
-pub fn statements(run: &Run, detail: &Detail) -> Markup {
+pub fn statements(run: &Run, detail: &Detail) -> Html {
     let first = detail.actions.iter().find(|it| it.is_told).map_or(run.point(), |it| it.step);
     let is_statement = |it: &&Action| matches!(it.kind, Kind::Call | Kind::Message | Kind::File) && !it.is_routine();
     let mut actions: Vec<&Action> = detail.actions.iter().filter(is_statement).collect();
@@ -92,8 +89,7 @@ pub fn statements(run: &Run, detail: &Detail) -> Markup {
 }
 
 /// Renders a sentence from the terminal, with text between backticks as code. With unpaired backticks, it stays as it is.
-#[doc(hidden)]
-pub fn with_code(sentence: &str) -> Markup {
+pub fn with_code(sentence: &str) -> Html {
     let parts: Vec<&str> = sentence.split('`').collect();
     if parts.len().is_multiple_of(2) || sentence.contains("``") {
         return html! { (sentence) };
@@ -106,7 +102,7 @@ pub(crate) fn is_trial_difference(run: &Run) -> bool {
     run.at(run.point()).is_some_and(|record| matches!(record.what, What::Program(InProgram::Compared { .. })))
 }
 
-fn story_markup(story: &[Line], drawn: Option<&Steps<'_>>) -> Markup {
+fn story_markup(story: &[Line], drawn: Option<&Steps<'_>>) -> Html {
     let story = finding::whole_sentences(story);
     // A block is a stretch of comparisons, or of other lines of one kind.
     let is_one_block = |one: &Line, other: &Line| match (&one.comparison, &other.comparison) {
@@ -125,7 +121,7 @@ fn story_markup(story: &[Line], drawn: Option<&Steps<'_>>) -> Markup {
 }
 
 /// Renders a block of lines of the same kind.
-fn render_block(block: &[Line]) -> Markup {
+fn render_block(block: &[Line]) -> Html {
     match block[0].kind {
         _ if block[0].comparison.is_some() => evidence::comparisons(block),
         LineKind::Step | LineKind::Detail => html! { @for text in finding::as_text(block) { p.detail { (text) } } },
@@ -133,7 +129,7 @@ fn render_block(block: &[Line]) -> Markup {
     }
 }
 
-fn render_line(line: &Line) -> Markup {
+fn render_line(line: &Line) -> Html {
     match line.kind {
         LineKind::Difference | LineKind::FurtherRow => html! { p.difference data-line { (with_code(&line.text)) } },
         kind => html! { p .pattern[kind == LineKind::Pattern] data-line {
@@ -169,14 +165,14 @@ impl<'a> Steps<'a> {
         Self { actions, sides, requests, replies: detail.replies(), run_url }
     }
 
-    fn draw(&self) -> Markup {
+    fn draw(&self) -> Html {
         html! { div .steps .race[self.sides.len() > 1] {
             div.sides-of { @for column in 0..self.sides.len().min(2) { div { (self.draw_heading(column)) } } }
             @for action in &self.actions { (self.draw_step(action)) }
         } }
     }
 
-    fn draw_heading(&self, column: usize) -> Markup {
+    fn draw_heading(&self, column: usize) -> Html {
         html! { @match self.sides[column] {
             Side::Request(step) => {
                 @if self.sides.len() > 1 { b { (Request::letter(column)) } " " }
@@ -188,7 +184,7 @@ impl<'a> Steps<'a> {
         } }
     }
 
-    fn draw_step(&self, action: &Action) -> Markup {
+    fn draw_step(&self, action: &Action) -> Html {
         let column = self.sides.iter().position(|side| *side == Side::of(action)).unwrap_or_default();
         let chars_max = if self.run_url.is_some() { TEXT_CHARS_MAX } else { usize::MAX };
         let reply = self.replies.get(&action.id);

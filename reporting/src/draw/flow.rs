@@ -4,7 +4,7 @@ use dacapo_picture::{
     diagram::text_width,
     words::{clipped, count, grouped, shortened},
 };
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::{
     graph::arrow_defs,
@@ -28,7 +28,7 @@ const NAME_CHARS_MAX: usize = 24;
 const SERVICES_CHARS_MAX: usize = 30;
 
 /// Draws the map. An exported file has a caption. `link` gives the address of a node's page.
-pub(crate) fn draw(flow: &Flow, caption: Option<&str>, link: &dyn Fn(&Node) -> Option<String>) -> Markup {
+pub(crate) fn draw(flow: &Flow, caption: Option<&str>, link: &dyn Fn(&Node) -> Option<String>) -> Html {
     let cells = grid::cells(flow);
     let boxes: Vec<Rectangle> = cells
         .iter()
@@ -92,7 +92,7 @@ pub(crate) fn label(arrow: &Arrow) -> String {
     }
 }
 
-fn card(node: &Node, Rectangle { x, y, .. }: Rectangle) -> Markup {
+fn card(node: &Node, Rectangle { x, y, .. }: Rectangle) -> Html {
     let service = node.sources.first().unwrap_or(&node.name).as_str();
     let mut marks = node.badges();
     let total = if marks.is_empty() { count(node.count, "event", "events") } else { grouped(node.count) };

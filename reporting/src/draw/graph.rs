@@ -11,7 +11,7 @@ use dacapo_picture::{
     diagram::text_width,
     words::{count, shortened, signed},
 };
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::curve;
 use crate::{
@@ -65,7 +65,7 @@ struct Badge {
 }
 
 /// Draws the graph. If `declared` says what payloads mean, nodes also show amounts of money.
-pub fn draw(picture: &Picture<'_>, declared: Option<&Declared>) -> Markup {
+pub fn draw(picture: &Picture<'_>, declared: Option<&Declared>) -> Html {
     let Picture { graph, folded, .. } = picture;
     let sizes: Vec<(u32, u32)> =
         folded.drawn.iter().map(|drawn| (node_width(picture, declared, drawn), NODE_HEIGHT)).collect();
@@ -101,7 +101,7 @@ pub fn draw(picture: &Picture<'_>, declared: Option<&Declared>) -> Markup {
     }
 }
 
-pub(super) fn arrow_defs() -> Markup {
+pub(super) fn arrow_defs() -> Html {
     html! {
         defs {
             marker #arrow viewBox="0 0 8 8" refX="7" refY="4" markerUnits="userSpaceOnUse" markerWidth="9" markerHeight="9" orient="auto-start-reverse" {
@@ -143,7 +143,7 @@ fn edge_path(layout: &Layout, sizes: &[(u32, u32)], from: usize, to: usize) -> S
 
 /// Dashed lines between neighbours on a key that are both drawn. A line goes from side to side if the later event lies to
 /// the right, and otherwise from bottom to top, bulging to the left.
-fn key_edges(picture: &Picture<'_>, layout: &Layout, sizes: &[(u32, u32)]) -> Markup {
+fn key_edges(picture: &Picture<'_>, layout: &Layout, sizes: &[(u32, u32)]) -> Html {
     let shown: BTreeMap<usize, usize> = picture.folded.shown();
     html! {
         @for (before, after) in picture.graph.next_on_key() {
@@ -219,7 +219,7 @@ fn node_width(picture: &Picture<'_>, declared: Option<&Declared>, drawn: &Drawn)
     }
 }
 
-fn draw_event(picture: &Picture<'_>, declared: Option<&Declared>, node: &Node, place: Place, width: u32) -> Markup {
+fn draw_event(picture: &Picture<'_>, declared: Option<&Declared>, node: &Node, place: Place, width: u32) -> Html {
     let event = &node.event;
     let symbol = picture.symbols.symbol(event.source.as_str());
     let Place { x, y } = place;
@@ -232,7 +232,7 @@ fn draw_event(picture: &Picture<'_>, declared: Option<&Declared>, node: &Node, p
         subtitle(node),
         event.source,
         event.position,
-        since.as_ref().map(|since| format!(", {since} after its cause")).unwrap_or_default()
+        since.as_ref().map_or_default(|since| format!(", {since} after its cause"))
     );
     // The badges are lined up from right to left. Each gets its left edge and its width.
     let mut badge_right = right - 4;
@@ -265,7 +265,7 @@ fn draw_event(picture: &Picture<'_>, declared: Option<&Declared>, node: &Node, p
 }
 
 /// Draws the node that stands for the events of a fold.
-fn fold(picture: &Picture<'_>, kind: FoldKind, members: &[usize], at: Position, place: Place, width: u32) -> Markup {
+fn fold(picture: &Picture<'_>, kind: FoldKind, members: &[usize], at: Position, place: Place, width: u32) -> Html {
     let Place { x, y } = place;
     let nodes = || members.iter().map(|index| &picture.graph.nodes()[*index]);
     let wrong = nodes().filter(|node| picture.graph.is_wrong(node)).count();

@@ -6,7 +6,7 @@ use dacapo_picture::{
     diagram::text_width,
     words::{count, grouped},
 };
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::routes::{self, Rectangle};
 use crate::{
@@ -22,7 +22,7 @@ const LINES_APART: i32 = 12;
 const EDGES_MAX: usize = 400;
 
 /// For each source and receiver, the number of events of each type.
-pub type Flows = BTreeMap<(String, String), BTreeMap<String, u64>>;
+pub(crate) type Flows = BTreeMap<(String, String), BTreeMap<String, u64>>;
 
 /// What an edge shows besides its total.
 #[derive(Default)]
@@ -39,7 +39,7 @@ pub(crate) fn draw(
     symbols: &Symbols,
     link: &dyn Fn(&str) -> Option<String>,
     edge: &dyn Fn(&(String, String)) -> Edge,
-) -> Markup {
+) -> Html {
     if flows.len() > EDGES_MAX {
         return too_many(flows);
     }
@@ -61,7 +61,7 @@ pub(crate) fn draw_accounts(
     link: &dyn Fn(&str) -> Option<String>,
     shown: &dyn Fn(u64) -> String,
     edge: &dyn Fn(&(String, String)) -> Edge,
-) -> Markup {
+) -> Html {
     if flows.len() > EDGES_MAX {
         return too_many(flows);
     }
@@ -77,7 +77,7 @@ pub(crate) fn draw_accounts(
     draw_map(flows, names, &downwards, symbols, link, shown, edge)
 }
 
-fn too_many(flows: &Flows) -> Markup {
+fn too_many(flows: &Flows) -> Html {
     html! { p.empty { (grouped(flows.len() as u64)) " connections are too many to draw. See the table." } }
 }
 
@@ -95,7 +95,7 @@ fn draw_map(
     link: &dyn Fn(&str) -> Option<String>,
     shown: &dyn Fn(u64) -> String,
     edge: &dyn Fn(&(String, String)) -> Edge,
-) -> Markup {
+) -> Html {
     let widths: Vec<u32> = names.iter().map(|name| (text_width(name) * 11 / 10 + 72).max(140)).collect();
     let padded: Vec<(u32, u32)> = widths.iter().map(|width| (width + 30, HEIGHT as u32 + 24)).collect();
     let places = layout::layers(&padded, downwards).places;
@@ -106,7 +106,7 @@ fn draw_map(
         .collect();
     let extras: Vec<Edge> = flows.keys().map(edge).collect();
     let total = |(types, look): (&BTreeMap<String, u64>, &Edge)| {
-        shown(types.values().sum()) + &look.mark.as_ref().map(|mark| format!(" · {mark}")).unwrap_or_default()
+        shown(types.values().sum()) + &look.mark.as_ref().map_or_default(|mark| format!(" · {mark}"))
     };
     let totals: Vec<String> = flows.values().zip(&extras).map(total).collect();
     let (routes, bounds) = routes::between(&boxes, &edges(flows, names), &totals, LINES_APART);

@@ -18,7 +18,7 @@ pub fn graph(graph: &Graph) -> String {
         let event = &node.event;
         let label =
             format!("{}\\n{}@{}", escaped(event.event_type.as_str()), escaped(event.key.as_str()), event.version);
-        let label = label + &graph.mark(node).map(|mark| format!("\\n{mark}")).unwrap_or_default();
+        let label = label + &graph.mark(node).map_or_default(|mark| format!("\\n{mark}"));
         let mark = match (!graph.is_wrong(node), node.critical) {
             (false, _) => ", color=red, penwidth=3, style=\"rounded,dashed\"",
             (true, true) => ", penwidth=2",
@@ -29,7 +29,7 @@ pub fn graph(graph: &Graph) -> String {
     }
     for node in graph.nodes() {
         if let Some(cause) = graph.cause(node.index) {
-            let since = node.since_cause_us.map(signed).unwrap_or_default();
+            let since = node.since_cause_us.map_or_default(signed);
             let from = graph.nodes()[cause].event.position;
             let _ = writeln!(out, "  e{from} -> e{} [label=\"{since}\"];", node.event.position);
         }

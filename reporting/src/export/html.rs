@@ -9,7 +9,7 @@ use dacapo_picture::{
     run::{Knew, Run},
     words::{count, grouped},
 };
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::{
     draw::{self, graph::Picture},
@@ -56,7 +56,7 @@ pub fn events(graph: &Graph, symbols: &Symbols, outcomes: &Outcomes, title: &str
 }
 
 /// Draws the correlations of the events that the violation is about, beginning with that of the newest event.
-fn draw_graphs(run: &Run, declared: Option<&Declared>) -> Result<Vec<Markup>, StoreError> {
+fn draw_graphs(run: &Run, declared: Option<&Declared>) -> Result<Vec<Html>, StoreError> {
     let Some(violation) = run.manifest.violation.as_ref().filter(|_| run.has_bus()) else { return Ok(Vec::new()) };
     let mut log = Log::of_run(run)?;
     let standing = log.standing()?;

@@ -18,7 +18,7 @@ use crate::{
 };
 
 /// A picture has at most this many rows, which a browser can still show. A longer run is cut around its point of interest.
-pub const ROWS_MAX: usize = 2_000;
+pub(crate) const ROWS_MAX: usize = 2_000;
 
 /// By default, a picture goes on for this many rows after the point of interest.
 const ROWS_AFTER_POINT: usize = 20;
@@ -59,7 +59,7 @@ pub fn graph(graph: &Graph, symbols: &Symbols, outcomes: &Outcomes, declared: Op
 }
 
 /// Draws the space-time diagram of a run: up to `rows_max` rows that end at its point of interest. Without `rows_max`, it
-/// has up to [`ROWS_MAX`] rows, which end a little after that point.
+/// has up to `ROWS_MAX` rows, which end a little after that point.
 pub fn run(run: &Run, rows_max: Option<usize>) -> String {
     let rows = Rows::of(run, false);
     let diagram = Diagram::of(run, &rows);

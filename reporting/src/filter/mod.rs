@@ -103,10 +103,11 @@ pub enum Field {
 
 impl Field {
     /// All of them.
-    pub const ALL: [Self; 6] = [Self::Key, Self::Type, Self::Correlation, Self::Causation, Self::Source, Self::Id];
+    pub(crate) const ALL: [Self; 6] =
+        [Self::Key, Self::Type, Self::Correlation, Self::Causation, Self::Source, Self::Id];
 
     /// Its name in a filter.
-    pub const fn name(self) -> &'static str {
+    pub(crate) const fn name(self) -> &'static str {
         match self {
             Self::Key => "key",
             Self::Type => "type",
@@ -138,7 +139,7 @@ pub enum Status {
 
 impl Status {
     /// All of them.
-    pub const ALL: [Self; 6] =
+    pub(crate) const ALL: [Self; 6] =
         [Self::Completed, Self::Redelivered, Self::Skipped, Self::Parked, Self::Pending, Self::Conflict];
 
     /// Its name in a filter.
@@ -187,7 +188,7 @@ impl Comparison {
     const ALL: [Self; 6] = [Self::AtLeast, Self::AtMost, Self::Different, Self::Equal, Self::Greater, Self::Less];
 
     /// Its sign in a filter.
-    pub const fn sign(self) -> &'static str {
+    pub(crate) const fn sign(self) -> &'static str {
         match self {
             Self::Equal => "=",
             Self::Different => "!=",
@@ -256,7 +257,7 @@ pub enum NoFilter {
 
 impl Filter {
     /// A filter for one exact value.
-    pub fn of(field: Field, value: &str) -> Self {
+    pub(crate) fn of(field: Field, value: &str) -> Self {
         Self { terms: vec![Term { negated: false, what: What::Field(field, vec![value.to_owned()]) }] }
     }
 
@@ -272,7 +273,7 @@ impl Filter {
     }
 
     /// Whether it asks what only a trace can tell.
-    pub fn needs_trace(&self) -> bool {
+    pub(crate) fn needs_trace(&self) -> bool {
         let conflict = |what: &What| matches!(what, What::Status(statuses) if statuses.contains(&Status::Conflict));
         self.terms.iter().any(|term| conflict(&term.what))
     }

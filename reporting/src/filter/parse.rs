@@ -13,7 +13,7 @@ impl Filter {
     }
 
     /// Parses a filter in which today is the day of `now`.
-    pub fn parse_at<S: AsRef<str>>(texts: &[S], now: WallTime) -> Result<Self, NoFilter> {
+    pub(crate) fn parse_at<S: AsRef<str>>(texts: &[S], now: WallTime) -> Result<Self, NoFilter> {
         let mut terms = Vec::new();
         for text in texts {
             for word in split_words(text.as_ref())? {

@@ -76,7 +76,7 @@ pub struct Folded {
 
 impl Folded {
     /// How many events are in folds.
-    pub fn hidden(&self) -> usize {
+    pub(crate) fn hidden(&self) -> usize {
         let count = |drawn: &Drawn| match drawn {
             Drawn::Event(_) => 0,
             Drawn::Fold { members, .. } => members.len(),
@@ -91,7 +91,7 @@ impl Folded {
     }
 
     /// Maps each drawn event's index in the graph to its index in `drawn`.
-    pub fn shown(&self) -> BTreeMap<usize, usize> {
+    pub(crate) fn shown(&self) -> BTreeMap<usize, usize> {
         let event = |(place, drawn): (usize, &Drawn)| match drawn {
             Drawn::Event(index) => Some((*index, place)),
             Drawn::Fold { .. } => None,

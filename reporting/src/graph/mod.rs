@@ -64,7 +64,6 @@ impl Node {
 pub struct Graph {
     nodes: Vec<Node>,
     causes: DiGraph<(), ()>,
-    by_id: BTreeMap<EventId, usize>,
     /// Payments without a request, and their causes.
     forged: BTreeSet<Position>,
     /// The events that have broken a declared rule.
@@ -77,8 +76,6 @@ impl Graph {
         let mut events: Vec<Arc<Event>> = events.to_vec();
         events.sort_by_key(|event| event.position);
         events.dedup_by_key(|event| event.position);
-        let by_id: BTreeMap<EventId, usize> =
-            events.iter().enumerate().map(|(index, event)| (event.id.clone(), index)).collect();
         let mut causes = DiGraph::with_capacity(events.len(), events.len());
         for _ in &events {
             causes.add_node(());
@@ -99,7 +96,7 @@ impl Graph {
                 critical: false,
             });
         }
-        let mut graph = Self { nodes, causes, by_id, forged: BTreeSet::new(), breaking: BTreeSet::new() };
+        let mut graph = Self { nodes, causes, forged: BTreeSet::new(), breaking: BTreeSet::new() };
         problems::find(&mut graph, elsewhere);
         for index in graph.critical_path() {
             graph.nodes[index].critical = true;
@@ -145,22 +142,17 @@ impl Graph {
     }
 
     /// The events, in order of position.
-    pub fn nodes(&self) -> &[Node] {
+    pub(crate) fn nodes(&self) -> &[Node] {
         &self.nodes
     }
 
-    /// The event of this id.
-    pub fn find(&self, id: &EventId) -> Option<&Node> {
-        self.by_id.get(id).map(|index| &self.nodes[*index])
-    }
-
     /// The event that caused this one, if it is in the selection.
-    pub fn cause(&self, index: usize) -> Option<usize> {
+    pub(crate) fn cause(&self, index: usize) -> Option<usize> {
         self.neighbours(index, Direction::Incoming).pop()
     }
 
     /// What this one caused, in order of position.
-    pub fn effects(&self, index: usize) -> Vec<usize> {
+    pub(crate) fn effects(&self, index: usize) -> Vec<usize> {
         self.neighbours(index, Direction::Outgoing)
     }
 
@@ -172,7 +164,7 @@ impl Graph {
     }
 
     /// The roots of the trees: events without a cause in the selection, and one event of every cycle.
-    pub fn roots(&self) -> Vec<usize> {
+    pub(crate) fn roots(&self) -> Vec<usize> {
         let all = 0..self.nodes.len();
         let uncaused = all.clone().filter(|index| self.cause(*index).is_none());
         let mut search = Dfs::empty(&self.causes);
@@ -190,7 +182,7 @@ impl Graph {
     }
 
     /// The direct and indirect causes of an event, in order of position.
-    pub fn ancestors(&self, index: usize) -> Vec<usize> {
+    pub(crate) fn ancestors(&self, index: usize) -> Vec<usize> {
         let reversed = Reversed(&self.causes);
         let mut search = Dfs::new(reversed, NodeIndex::new(index));
         let mut found = Vec::new();
@@ -203,7 +195,7 @@ impl Graph {
     }
 
     /// The chain of causes that ends with the latest event, and so explains the total duration.
-    pub fn critical_path(&self) -> Vec<usize> {
+    pub(crate) fn critical_path(&self) -> Vec<usize> {
         let last = self.nodes.iter().max_by_key(|node| (node.event.time, node.event.position));
         let mut path: Vec<usize> = Vec::new();
         let mut at = last.map(|node| node.index);
@@ -218,7 +210,7 @@ impl Graph {
     }
 
     /// Pairs of consecutive events on the same key, where the earlier one is not the later one's cause.
-    pub fn next_on_key(&self) -> Vec<(usize, usize)> {
+    pub(crate) fn next_on_key(&self) -> Vec<(usize, usize)> {
         let mut last: BTreeMap<&Key, usize> = BTreeMap::new();
         let mut pairs = Vec::new();
         for node in &self.nodes {
@@ -232,7 +224,7 @@ impl Graph {
     }
 
     /// The number of edges on the longest path from a root to a leaf.
-    pub fn depth(&self) -> usize {
+    pub(crate) fn depth(&self) -> usize {
         let mut depths: Vec<usize> = vec![0; self.nodes.len()];
         let mut stack: Vec<usize> = self.roots();
         let mut seen: BTreeSet<usize> = stack.iter().copied().collect();
@@ -248,13 +240,13 @@ impl Graph {
     }
 
     /// From the first event to the last one by the wall clock, in microseconds.
-    pub fn duration_us(&self) -> u64 {
+    pub(crate) fn duration_us(&self) -> u64 {
         let times = self.nodes.iter().map(|node| node.event.time.0);
         times.clone().max().unwrap_or_default() - times.min().unwrap_or_default()
     }
 
     /// Everything that is wrong, in order of position.
-    pub fn problems(&self) -> impl Iterator<Item = (Position, &Problem)> {
+    pub(crate) fn problems(&self) -> impl Iterator<Item = (Position, &Problem)> {
         self.nodes.iter().flat_map(|node| node.problems.iter().map(|problem| (node.event.position, problem)))
     }
 }

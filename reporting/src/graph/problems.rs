@@ -32,7 +32,7 @@ pub enum Problem {
 
 impl Problem {
     /// A short name for it.
-    pub const fn name(&self) -> &'static str {
+    pub(crate) const fn name(&self) -> &'static str {
         match self {
             Self::Orphan { .. } => "orphan",
             Self::Circle { .. } => "circle",

@@ -7,7 +7,7 @@ use dacapo_check::{
 };
 use dacapo_core::{Key, Source, WallTime, duration, hooks::Clock as _};
 use dacapo_picture::words::{count, grouped};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::{
     PageContext, PageError, parts,
@@ -26,7 +26,7 @@ const CAUSES_MAX: usize = 30;
 pub(super) fn overview(
     context: &mut PageContext<'_>,
     bus: Option<&dyn RunningBus>,
-) -> Result<(Overview, Markup), PageError> {
+) -> Result<(Overview, Html), PageError> {
     let error = match bus.map(RunningBus::overview) {
         Some(Ok(overview)) => return Ok((overview, html! {})),
         answer => answer.and_then(Result::err),
@@ -36,7 +36,7 @@ pub(super) fn overview(
         @else if context.live { p.faint { "For instances and the last status of calls, start the viewer with " code { "--bus URL" } "." } }
     };
     // A recorded run is shown as of its last event.
-    let last = context.log.at(context.standing.end)?.map(|last| last.time).unwrap_or_default();
+    let last = context.log.at(context.standing.end)?.map_or_default(|last| last.time);
     let now = if context.live { SystemClock::new().now().wall } else { last };
     Ok((overview_of(context.log.reader(), &context.standing, now)?, note))
 }
@@ -47,7 +47,7 @@ pub(super) fn list(
     overview: &Overview,
     judged: Option<&Verdicts<'_>>,
     bus: Option<&dyn RunningBus>,
-) -> Result<Markup, PageError> {
+) -> Result<Html, PageError> {
     let snapshot = judged.map(|judged| judged.snapshot);
     let stuck = context.log.violation().filter(|problem| problem.is_stuck).cloned();
     let mut inquiry = Inquiry::new(context.log.store(), &context.standing, overview).knowing(stuck.as_ref());
@@ -85,7 +85,7 @@ pub(super) fn cause_cards(
     found: &Attention,
     judged: Option<(&Verdicts<'_>, &[Row])>,
     bus: Option<&dyn RunningBus>,
-) -> Result<Markup, PageError> {
+) -> Result<Html, PageError> {
     let stuck = format!("{}?show=stuck", context.link(&["workflows"]));
     // A cause holds up ids of declarations, or else only keys. Its `declarations` are indices into the snapshot's list.
     let rows = judged.into_iter().flat_map(|(_, rows)| rows).filter(|row| row.stuck > 0);
@@ -113,7 +113,7 @@ pub(super) fn cause_cards(
     })
 }
 
-fn cause_details(context: &PageContext<'_>, cause: &Cause, link: &str, bus: Option<&dyn RunningBus>) -> Markup {
+fn cause_details(context: &PageContext<'_>, cause: &Cause, link: &str, bus: Option<&dyn RunningBus>) -> Html {
     let service =
         cause.reason.as_ref().and_then(Reason::service).map(|service| context.link(&["service", service.as_str()]));
     let last = cause.example.as_ref().filter(|wait| wait.reason.is_final() && wait.event.data.as_str() != "null");
@@ -132,7 +132,7 @@ fn cause_details(context: &PageContext<'_>, cause: &Cause, link: &str, bus: Opti
 }
 
 /// Renders the oldest ids of a group, and a link to all.
-pub(super) fn ids(context: &PageContext<'_>, ids: &[String], link: &str) -> Markup {
+pub(super) fn ids(context: &PageContext<'_>, ids: &[String], link: &str) -> Html {
     html! { ul.ids {
         @for name in ids.iter().take(NAMED_MAX) { li { (id(context, name)) } }
         @if ids.len() > NAMED_MAX { li { a href=(link) { "and " (grouped((ids.len() - NAMED_MAX) as u64)) " more" } } }
@@ -144,7 +144,7 @@ pub(super) fn cause_id(cause: &Cause) -> String {
     format!("{:016x}", cause.digest)
 }
 
-fn timer_cards(context: &PageContext<'_>, overview: &Overview) -> Markup {
+fn timer_cards(context: &PageContext<'_>, overview: &Overview) -> Html {
     let timer = |name: &str, source: &Source, key: &Key, time: WallTime, rest: &str| {
         html! {
             strong { (name) } " of " (parts::service(context, source.as_str())) " on " (parts::key(context, key)) ", "
@@ -169,7 +169,7 @@ fn timer_cards(context: &PageContext<'_>, overview: &Overview) -> Markup {
     }
 }
 
-fn other_cards(context: &PageContext<'_>, overview: &Overview) -> Markup {
+fn other_cards(context: &PageContext<'_>, overview: &Overview) -> Html {
     let clocks = overview.clock_skew.iter().map(|skew| html! { "The clocks differ: " (skew) "." });
     let models = overview
         .stale_read_models
@@ -191,12 +191,12 @@ fn other_cards(context: &PageContext<'_>, overview: &Overview) -> Markup {
 }
 
 /// Renders a card that lists `items`, or nothing if there are none.
-fn card(title: &str, mut items: impl Iterator<Item = Markup>, advice: &Markup) -> Markup {
-    let named: Vec<Markup> = items.by_ref().take(NAMED_MAX).collect();
+fn card(title: &str, mut items: impl Iterator<Item = Html>, advice: &Html) -> Html {
+    let named: Vec<Html> = items.by_ref().take(NAMED_MAX).collect();
     let others = items.count() as u64;
     html! { @if !named.is_empty() { div.card.warn {
         h3 { (title) }
         ul { @for item in named { li { (item) } } @if others > 0 { li { "and " (grouped(others)) " more, which " code { "dacapo why" } " lists" } } }
-        @if !advice.0.is_empty() { p.faint { (advice) } }
+        @if !dacapo_picture::frame::is_blank(advice) { p.faint { (advice) } }
     } } }
 }

@@ -9,7 +9,7 @@ use dacapo_picture::{
     words::{count, grouped},
 };
 use dacapo_service::invariants::happened;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::rails::{Annotator, folded_label};
 use crate::{
@@ -59,7 +59,7 @@ pub(super) fn with_causes(events: &[Arc<Event>], positions: &BTreeSet<Position>)
 }
 
 impl Tree<'_> {
-    pub(super) fn show(&self) -> Markup {
+    pub(super) fn show(&self) -> Html {
         let (nodes, selected) = (self.graph.nodes(), selected_position(self.ask));
         let events: Vec<Arc<Event>> = nodes.iter().map(|node| Arc::clone(&node.event)).collect();
         let causes: Vec<Option<usize>> = nodes.iter().map(|node| self.graph.cause(node.index)).collect();
@@ -152,7 +152,7 @@ impl Tree<'_> {
     }
 
     /// Renders a link that opens or closes the branch of an event.
-    fn toggle(&self, index: usize, is_open: bool, words: &Markup) -> Markup {
+    fn toggle(&self, index: usize, is_open: bool, words: &Html) -> Html {
         let at = self.graph.nodes()[index].event.position;
         let (mut opened, mut closed) = (positions(self.ask, "open"), positions(self.ask, "close"));
         let (remove_from, add_to) = if is_open { (&mut opened, &mut closed) } else { (&mut closed, &mut opened) };

@@ -10,7 +10,7 @@ use std::{
 
 use dacapo_core::{Event, Position, Version, store::StoreError};
 use dacapo_picture::words::grouped;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::{
     PageContext, PageError,
@@ -32,7 +32,7 @@ struct Walk {
 }
 
 /// The page.
-pub fn show(context: &mut PageContext<'_>, id: &str, ask: &Ask) -> Result<Markup, PageError> {
+pub fn show(context: &mut PageContext<'_>, id: &str, ask: &Ask) -> Result<Html, PageError> {
     let event = event::find(context, id)?;
     let across = ask.get("across").is_some();
     let before = walk(context, &event, across, causes)?;

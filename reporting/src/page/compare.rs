@@ -10,7 +10,7 @@ use dacapo_picture::{
     sections::known,
     words::{count, grouped},
 };
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::{
     PageError, difference,
@@ -44,8 +44,8 @@ impl Focus<'_> {
     /// Returns the URL of the same selection at another step.
     fn address(&self, step: u64, part: &str) -> String {
         let [a, b] = self.runs.map(|run| encoded(&run.id));
-        let node = self.node.as_ref().map(|node| format!("&node={}", encoded(node.as_str()))).unwrap_or_default();
-        let key = self.key.as_ref().map(|key| format!("&key={}", encoded(key.as_str()))).unwrap_or_default();
+        let node = self.node.as_ref().map_or_default(|node| format!("&node={}", encoded(node.as_str())));
+        let key = self.key.as_ref().map_or_default(|key| format!("&key={}", encoded(key.as_str())));
         format!("/compare?a={a}&b={b}&step={step}{node}{key}#{part}")
     }
 
@@ -55,7 +55,7 @@ impl Focus<'_> {
 }
 
 /// The body of the page.
-pub fn show(a: &Run, b: &Run, declared: Option<&Declared>, ask: &Ask) -> Result<Markup, PageError> {
+pub fn show(a: &Run, b: &Run, declared: Option<&Declared>, ask: &Ask) -> Result<Html, PageError> {
     // The index of the first record that differs. Steps count from 1.
     let at = divergence(&a.records, &b.records);
     let focus = at.map(|at| read_focus([a, b], declared, at, ask)).transpose()?;
@@ -98,7 +98,7 @@ fn read_focus<'a>(
 }
 
 /// Renders the records around the step, side by side.
-fn records(focus: &Focus<'_>) -> Markup {
+fn records(focus: &Focus<'_>) -> Html {
     let [a, b] = focus.runs;
     let from = focus.step.min(focus.last_step()).saturating_sub(BEFORE).max(1);
     let to = (focus.step + AFTER).min(focus.last_step() + 1);
@@ -126,7 +126,7 @@ fn records(focus: &Focus<'_>) -> Markup {
 }
 
 /// Renders the state of the selected node and key after the step, in both runs.
-fn states(focus: &Focus<'_>) -> Markup {
+fn states(focus: &Focus<'_>) -> Html {
     let choice = Choice {
         heading: "State after a step",
         action: "/compare#state",
@@ -152,7 +152,7 @@ fn states(focus: &Focus<'_>) -> Markup {
 }
 
 /// Renders the state of the key after the step, and after each later step that changed it.
-fn key_states(focus: &Focus<'_>, key: &Key) -> Markup {
+fn key_states(focus: &Focus<'_>, key: &Key) -> Html {
     let records = focus.runs.map(|run| run.records.as_ref());
     let rows = Beside::of(records, key, focus.node.as_ref(), focus.step, focus.declared);
     let node = focus.node.as_ref().map(NodeName::as_str);
@@ -184,7 +184,7 @@ fn key_states(focus: &Focus<'_>, key: &Key) -> Markup {
     }
 }
 
-fn side_cells(side: &Side, with_node: bool, declared: Option<&Declared>) -> Markup {
+fn side_cells(side: &Side, with_node: bool, declared: Option<&Declared>) -> Html {
     html! {
         td.number.mono { @match side.at { Some(at) => (at), None => span.faint { "(run had ended)" } } }
         (known(&side.log, false, declared))
@@ -193,7 +193,7 @@ fn side_cells(side: &Side, with_node: bool, declared: Option<&Declared>) -> Mark
 }
 
 /// Renders the node in both runs, and the keys for which its states differ.
-fn node_states(focus: &Focus<'_>, node: &NodeName) -> Markup {
+fn node_states(focus: &Focus<'_>, node: &NodeName) -> Html {
     let moments =
         focus.runs.map(|run| Moment::of(&run.records, &Rows::of(run, true), node, focus.step, focus.declared));
     // For each key, what the node knew of it in each run.
@@ -226,7 +226,7 @@ fn node_states(focus: &Focus<'_>, node: &NodeName) -> Markup {
     }
 }
 
-fn verdict(run: &Run) -> Markup {
+fn verdict(run: &Run) -> Html {
     let manifest = &run.manifest;
     html! {
         div .card .bad[manifest.violation.is_some()] .good[manifest.violation.is_none()] {
@@ -239,7 +239,7 @@ fn verdict(run: &Run) -> Markup {
 }
 
 /// The records that the violation is about.
-fn story(run: &Run) -> Markup {
+fn story(run: &Run) -> Html {
     let steps =
         run.manifest.violation.iter().flat_map(|violation| violation.steps.iter().copied().chain([violation.step]));
     html! {

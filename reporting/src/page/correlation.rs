@@ -8,7 +8,7 @@ use dacapo_picture::{
     frame::{figure, zoomable},
     words::{count, grouped, span},
 };
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::{
     PageContext, PageError,
@@ -35,20 +35,6 @@ const ROWS: usize = 500;
 /// The graph keeps the paths to at most this many wrong events visible.
 const WRONG_MAX: usize = 3;
 
-/// The views of earlier versions. The rails have replaced the lanes and the timeline.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub enum View {
-    /// Causes and effects.
-    #[default]
-    Graph,
-    /// A row for each key.
-    Lanes,
-    /// Bars over time.
-    Timeline,
-    /// A table.
-    Table,
-}
-
 /// The values of `?view=`, with their names. Any other value selects the first.
 const TABS: [(&str, &str); 3] = [("rails", "Causes"), ("graph", "Graph"), ("table", "Table")];
 
@@ -65,7 +51,7 @@ pub struct Selection {
 }
 
 /// The page.
-pub fn show(context: &mut PageContext<'_>, id: &str, ask: &Ask) -> Result<Markup, PageError> {
+pub fn show(context: &mut PageContext<'_>, id: &str, ask: &Ask) -> Result<Html, PageError> {
     let missing = || PageError::Missing(format!("there is no correlation {id:?} in this log"));
     let correlation = CorrelationId::new(id.to_owned()).map_err(|_| missing())?;
     let all = context.log.correlation(&correlation)?;
@@ -103,12 +89,12 @@ pub(super) fn has_moved_money(context: &PageContext<'_>, events: &[Arc<Event>]) 
 }
 
 /// Renders a selection with its tabs, below the markup `above`.
-pub fn selected(
+pub(crate) fn selected(
     context: &mut PageContext<'_>,
     selection: &Selection,
     ask: &Ask,
-    above: &Markup,
-) -> Result<Markup, PageError> {
+    above: &Html,
+) -> Result<Html, PageError> {
     let text = ask.get("q").unwrap_or_default();
     let (view, _) = TABS.into_iter().find(|(view, _)| ask.get("view") == Some(view)).unwrap_or(TABS[0]);
     let all = &selection.events;
@@ -128,7 +114,7 @@ pub fn selected(
     let obstacles = Obstacles::among(context.log.store(), &context.standing, all)?;
     let waits = &waits_among(context.log.store(), &context.standing, all, &obstacles)?;
     let progress = obstacles.worst_of(all).map(|obstacle| obstacle.progress);
-    let on = selected_position(ask).map(|on| format!("&on={on}")).unwrap_or_default();
+    let on = selected_position(ask).map_or_default(|on| format!("&on={on}"));
     let address = |view: &str, more: &str| {
         format!("{}?view={view}{}&q={}{on}{more}", selection.link, selection.kept, encoded(text))
     };
@@ -176,7 +162,7 @@ pub fn selected(
 }
 
 /// Builds the graph of some events. An event whose cause is elsewhere in the log is not an orphan.
-pub fn graph_of(context: &mut PageContext<'_>, events: &[Arc<Event>]) -> Result<Graph, PageError> {
+pub(crate) fn graph_of(context: &mut PageContext<'_>, events: &[Arc<Event>]) -> Result<Graph, PageError> {
     Ok(Graph::in_log(context.log, context.declared, events)?)
 }
 
@@ -187,7 +173,7 @@ pub(crate) fn judged_graph_of(context: &mut PageContext<'_>, events: &[Arc<Event
 }
 
 /// Renders the figures of a selection. `verdict` is "violated" or "stuck", and `progress` is the worst wait of its events.
-fn summary(graph: &Graph, outcomes: &Outcomes, progress: Option<Progress>, verdict: Option<&str>) -> Markup {
+fn summary(graph: &Graph, outcomes: &Outcomes, progress: Option<Progress>, verdict: Option<&str>) -> Html {
     let states =
         || graph.nodes().iter().flat_map(|node| outcomes.of(node.event.position)).map(|handling| &handling.state);
     let parked = states().filter(|state| matches!(state, State::Parked { .. } | State::Behind { .. })).count();
@@ -208,7 +194,7 @@ fn summary(graph: &Graph, outcomes: &Outcomes, progress: Option<Progress>, verdi
     }
 }
 
-fn problems(graph: &Graph) -> Markup {
+fn problems(graph: &Graph) -> Html {
     let problems: Vec<_> = graph.problems().collect();
     html! {
         @if !problems.is_empty() {
@@ -227,7 +213,7 @@ fn table(
     outcomes: &Outcomes,
     ask: &Ask,
     address: &dyn Fn(&str) -> String,
-) -> Markup {
+) -> Html {
     let page_count = events.len().div_ceil(ROWS).max(1);
     let number = ask.get("page").and_then(|text| text.parse().ok()).unwrap_or(0_usize).min(page_count - 1);
     let (from, to) = (number * ROWS, ((number + 1) * ROWS).min(events.len()));
@@ -242,13 +228,13 @@ fn table(
 }
 
 /// Draws the folded graph, with a link that opens each fold.
-pub fn picture(
+pub(crate) fn picture(
     context: &PageContext<'_>,
     graph: &Graph,
     outcomes: &Outcomes,
     ask: &Ask,
     address: &dyn Fn(&str) -> String,
-) -> Markup {
+) -> Html {
     let (opened, selected) = (positions(ask, "open"), selected_position(ask));
     let is_parked =
         |at: Position| outcomes.of(at).iter().any(|handling| matches!(handling.state, State::Parked { .. }));
@@ -269,7 +255,7 @@ pub fn picture(
     draw::graph::draw(&picture, context.declared)
 }
 
-fn legend(context: &PageContext<'_>, graph: &Graph) -> Markup {
+fn legend(context: &PageContext<'_>, graph: &Graph) -> Html {
     let sources: BTreeSet<&str> = graph.nodes().iter().map(|node| node.event.source.as_str()).collect();
     html! {
         p.legend {

@@ -1,7 +1,7 @@
 //! `/correlations`: the correlations of the log, newest first.
 
 use dacapo_picture::words::{grouped, span};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::{
     PageContext, PageError,
@@ -51,7 +51,7 @@ const TABS: [Tab; 3] = [
 ];
 
 /// The page.
-pub(crate) fn show(context: &mut PageContext<'_>, ask: &Ask) -> Result<Markup, PageError> {
+pub(crate) fn show(context: &mut PageContext<'_>, ask: &Ask) -> Result<Html, PageError> {
     let asked = ask.get("show").unwrap_or("all");
     let unknown = || PageError::Asked(format!("there is no list {asked:?}; use all, failed or unfinished"));
     let tab = TABS.iter().find(|tab| tab.parameter == asked).ok_or_else(unknown)?;
@@ -84,7 +84,7 @@ pub(crate) fn show(context: &mut PageContext<'_>, ask: &Ask) -> Result<Markup, P
     Ok(frame::page(context, &Head::at(Here::Correlations, "Correlations"), &body))
 }
 
-fn table(context: &PageContext<'_>, rows: &[Summary]) -> Markup {
+fn table(context: &PageContext<'_>, rows: &[Summary]) -> Html {
     html! { div.scroll { table.correlations.stacked {
         thead { tr {
             th scope="col" { "Key" } th scope="col" { "Began with" } th scope="col" { "Ended with, or waits for" }
@@ -96,7 +96,7 @@ fn table(context: &PageContext<'_>, rows: &[Summary]) -> Markup {
     } } }
 }
 
-fn row(context: &PageContext<'_>, correlation: &Summary) -> Markup {
+fn row(context: &PageContext<'_>, correlation: &Summary) -> Html {
     let Summary { events, has_more, obstacle, progress } = correlation;
     let (first, last) = (beginning(events), &events[events.len() - 1]);
     let title = context.declared.and_then(|declared| events.iter().find_map(|event| declared.title(event)));

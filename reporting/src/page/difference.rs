@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use dacapo_core::trace::Record;
 use dacapo_picture::{demands, words::clipped};
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde_json::value::RawValue;
 
 /// If two records have the same description, at most this many differing fields are named.
@@ -15,7 +15,7 @@ const VALUE_CHARS_MAX: usize = 80;
 const DEPTH_MAX: usize = 12;
 
 /// Describes a record. If the other one has the same description, the fields in which they differ follow.
-pub(super) fn side(record: Option<&Record>, other: Option<&Record>) -> Markup {
+pub(super) fn side(record: Option<&Record>, other: Option<&Record>) -> Html {
     let Some(record) = record else { return html! { span.faint { "(run had ended)" } } };
     let other = other.unwrap_or(record);
     let [place, other_place] = [record, other].map(|record| format!("{} {}", record.at, record.node));
@@ -33,7 +33,7 @@ pub(super) fn side(record: Option<&Record>, other: Option<&Record>) -> Markup {
 }
 
 /// Highlights each word of `text` that `other` does not have at the same index, counted from either end.
-fn highlight(text: &str, other: &str) -> Markup {
+fn highlight(text: &str, other: &str) -> Html {
     let [words, others] = [text, other].map(|text| text.split_inclusive([' ', ',']).collect::<Vec<_>>());
     html! {
         @for (at, word) in words.iter().enumerate() {
@@ -46,7 +46,7 @@ fn highlight(text: &str, other: &str) -> Markup {
 }
 
 /// Renders the fields in which one JSON text differs from another.
-fn differing_fields(own: &str, other: &str) -> Markup {
+fn differing_fields(own: &str, other: &str) -> Html {
     let [own, other] = [own, other].map(|text| BTreeMap::from_iter(leaves("", text, DEPTH_MAX)));
     let mut paths: Vec<&String> =
         own.keys().chain(other.keys()).filter(|path| own.get(*path) != other.get(*path)).collect();
@@ -84,9 +84,12 @@ mod tests {
 
     #[test]
     fn only_what_differs_is_marked() {
-        assert_eq!(highlight("demands a@3, b@1", "demands a@4, b@1").0, "demands <mark>a@3</mark>, b@1");
-        assert_eq!(highlight("completed already of 7", "completed of 7").0, "completed <mark>already</mark> of 7");
+        assert_eq!(highlight("demands a@3, b@1", "demands a@4, b@1").into_string(), "demands <mark>a@3</mark>, b@1");
+        assert_eq!(
+            highlight("completed already of 7", "completed of 7").into_string(),
+            "completed <mark>already</mark> of 7"
+        );
         let shown = differing_fields(r#"{"n":1,"events":[{"first":1}]}"#, r#"{"n":1,"events":[{"first":11}]}"#);
-        assert_eq!(shown.0, r#"<div class="mono small">events.0.first: <mark>1</mark></div>"#);
+        assert_eq!(shown.into_string(), r#"<div class="mono small">events.0.first: <mark>1</mark></div>"#);
     }
 }

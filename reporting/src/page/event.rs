@@ -8,7 +8,7 @@ use dacapo_picture::{
     run,
     words::{count, signed, span},
 };
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::{
     PageContext, PageError,
@@ -22,7 +22,7 @@ use crate::outcomes::{Handling, State};
 const EFFECTS_SHOWN: usize = 12;
 
 /// The page of an event by its id.
-pub fn show(context: &mut PageContext<'_>, id: &str) -> Result<Markup, PageError> {
+pub fn show(context: &mut PageContext<'_>, id: &str) -> Result<Html, PageError> {
     let event = find(context, id)?;
     render(context, &event)
 }
@@ -37,7 +37,7 @@ pub fn find(context: &mut PageContext<'_>, id: &str) -> Result<Arc<Event>, PageE
         .ok_or_else(|| PageError::Missing(format!("there is no event {:?} in {}", id.as_str(), context.name)))
 }
 
-fn render(context: &mut PageContext<'_>, event: &Arc<Event>) -> Result<Markup, PageError> {
+fn render(context: &mut PageContext<'_>, event: &Arc<Event>) -> Result<Html, PageError> {
     let cause = context.log.parent(event)?;
     let (effects, more) = context.log.children(event, EFFECTS_SHOWN)?;
     let [previous, next] = neighbours(context, event)?;
@@ -113,7 +113,7 @@ fn render(context: &mut PageContext<'_>, event: &Arc<Event>) -> Result<Markup, P
 }
 
 /// Renders the deliveries of the event, which only a trace records.
-fn deliveries(context: &PageContext<'_>, event: &Event) -> Markup {
+fn deliveries(context: &PageContext<'_>, event: &Event) -> Html {
     let Some(run) = &context.run else { return html! {} };
     let found = run::deliveries(&run.records, event.position);
     let step = |step: u64| html! { a.mono href={ "/run/" (encoded(&run.id)) "?step=" (step) "#diagram" } { (step) } };
@@ -169,7 +169,7 @@ fn neighbours(context: &mut PageContext<'_>, event: &Event) -> Result<[Option<Ar
     Ok([at(event.version.0.wrapping_sub(1)), at(event.version.0 + 1)])
 }
 
-fn card(context: &PageContext<'_>, event: &Event, since_us: i64) -> Markup {
+fn card(context: &PageContext<'_>, event: &Event, since_us: i64) -> Html {
     html! {
         a.card.link href=(context.event(event)) {
             span.who { (crate::symbols::mark(&context.symbols.symbol(event.source.as_str()))) (event.event_type) }
@@ -180,11 +180,11 @@ fn card(context: &PageContext<'_>, event: &Event, since_us: i64) -> Markup {
 }
 
 /// The payload with line breaks, and every number to its last digit.
-pub fn pretty(event: &Event) -> String {
+pub(crate) fn pretty(event: &Event) -> String {
     dacapo_core::json::pretty(event.data.as_str())
 }
 
-fn handling_table(context: &PageContext<'_>, event: &Event, handlings: &[Handling]) -> Markup {
+fn handling_table(context: &PageContext<'_>, event: &Event, handlings: &[Handling]) -> Html {
     html! {
         div.scroll { table {
             thead { tr {

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use dacapo_core::{Event, WallTime};
 use dacapo_picture::words::span;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::{
     PageContext,
@@ -13,7 +13,7 @@ use super::{
 use crate::outcomes::Outcomes;
 
 /// A table of events.
-pub fn table(context: &PageContext<'_>, events: &[Arc<Event>], outcomes: &Outcomes, since: Option<WallTime>) -> Markup {
+pub fn table(context: &PageContext<'_>, events: &[Arc<Event>], outcomes: &Outcomes, since: Option<WallTime>) -> Html {
     html! {
         div.scroll {
             table.events {
@@ -32,7 +32,7 @@ pub fn table(context: &PageContext<'_>, events: &[Arc<Event>], outcomes: &Outcom
 }
 
 /// A row of the table.
-pub fn row(context: &PageContext<'_>, event: &Event, outcomes: &Outcomes, since: Option<WallTime>) -> Markup {
+pub fn row(context: &PageContext<'_>, event: &Event, outcomes: &Outcomes, since: Option<WallTime>) -> Html {
     html! {
         tr data-p=(event.position) {
             td.what { (happened(context, event)) }

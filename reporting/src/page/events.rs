@@ -2,7 +2,7 @@
 
 use dacapo_core::{Position, WallTime, uri::encoded};
 use dacapo_picture::words::{count, grouped};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::{
     PageContext, PageError, event_table,
@@ -19,7 +19,7 @@ use crate::{
 const ROWS: usize = 60;
 
 /// The page.
-pub fn show(context: &mut PageContext<'_>, ask: &Ask) -> Result<Markup, PageError> {
+pub fn show(context: &mut PageContext<'_>, ask: &Ask) -> Result<Html, PageError> {
     let text = ask.get("q").unwrap_or_default();
     let anchor = anchor(ask)?;
     // The script asks for as many rows as its page still lacks.
@@ -78,7 +78,7 @@ pub(super) fn position(ask: &Ask, name: &str) -> Result<Option<Position>, PageEr
 
 /// Renders how far the search has come. If it stopped early, the script follows the link that `data-goes-on` names. The script
 /// also adds new events after `data-after`.
-fn search_status(found: &Found, text: &str, anchor: Anchor, is_live: bool) -> Markup {
+fn search_status(found: &Found, text: &str, anchor: Anchor, is_live: bool) -> Html {
     let end = found.end.0;
     // How many events were searched, and the `rel` and the name of the link that continues the search.
     let (searched, link, name) = match anchor {
@@ -100,7 +100,7 @@ fn search_status(found: &Found, text: &str, anchor: Anchor, is_live: bool) -> Ma
     }
 }
 
-fn error_page(context: &PageContext<'_>, text: &str, reason: &str) -> Markup {
+fn error_page(context: &PageContext<'_>, text: &str, reason: &str) -> Html {
     let body = html! {
         h1 { "Events" }
         p.alert role="alert" { (reason) }

@@ -2,7 +2,7 @@
 
 use dacapo_check::Snapshot;
 use dacapo_picture::{frame::zoomable, words::grouped};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::{
     PageContext, PageError,
@@ -72,7 +72,7 @@ pub(crate) fn show(
 }
 
 /// Renders the tabs of both maps. Only the map of types has files to download.
-pub(super) fn tabs(context: &PageContext<'_>, files: Option<&Markup>) -> Markup {
+pub(super) fn tabs(context: &PageContext<'_>, files: Option<&Html>) -> Html {
     html! { nav.tabs aria-label="Maps" {
         a href=(context.link(&["map"])) aria-current=[files.is_some().then_some("page")] data-key="1" { "Types" }
         a href=(context.link(&["map", "services"])) aria-current=[files.is_none().then_some("page")] data-key="2" { "Services" }
@@ -88,7 +88,7 @@ fn link(context: &PageContext<'_>, node: &Node) -> Option<String> {
     }
 }
 
-fn table(context: &PageContext<'_>, flow: &Flow) -> Markup {
+fn table(context: &PageContext<'_>, flow: &Flow) -> Html {
     html! { div.scroll { table {
         thead { tr {
             th scope="col" { "Type" } th scope="col" .number { "Events" }

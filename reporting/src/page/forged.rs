@@ -11,7 +11,7 @@ use dacapo_picture::{
     declared::{Declared, Flow},
     words::{count, grouped},
 };
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::{PageContext, PageError, parts};
 use crate::{
@@ -25,7 +25,7 @@ const AT_EACH_END: usize = 5;
 const TOKENS_MAX: usize = 12;
 
 /// Renders what the search has found so far. Until the search is done, the card refreshes itself, even on a run's page.
-pub(crate) fn card(context: &PageContext<'_>) -> Markup {
+pub(crate) fn card(context: &PageContext<'_>) -> Html {
     let found = context.money().zip(context.log.scan().findings());
     let is_searching = found.as_ref().is_some_and(|(_, findings)| findings.reached < context.standing.end);
     html! {
@@ -43,7 +43,7 @@ pub(crate) fn card(context: &PageContext<'_>) -> Markup {
 }
 
 /// Renders the progress of the search, unless it is done.
-pub(super) fn progress(context: &PageContext<'_>, findings: &Findings) -> Markup {
+pub(super) fn progress(context: &PageContext<'_>, findings: &Findings) -> Html {
     let (reached, end) = (findings.reached.0, context.standing.end.0);
     html! {
         @if reached < end { p.faint { (parts::bar(reached, end)) " " (grouped(reached)) " of " (grouped(end)) " events are searched so far." } }
@@ -51,7 +51,7 @@ pub(super) fn progress(context: &PageContext<'_>, findings: &Findings) -> Markup
     }
 }
 
-fn payment_list(context: &PageContext<'_>, declared: &Declared, findings: &Findings) -> Markup {
+fn payment_list(context: &PageContext<'_>, declared: &Declared, findings: &Findings) -> Html {
     let (oldest, rest) = findings.payments.split_at(findings.payments.len().min(AT_EACH_END));
     let newest = &rest[rest.len().saturating_sub(AT_EACH_END)..];
     let others = findings.count - (oldest.len() + newest.len()) as u64;
@@ -63,7 +63,7 @@ fn payment_list(context: &PageContext<'_>, declared: &Declared, findings: &Findi
     }
 }
 
-fn payment_item(context: &PageContext<'_>, declared: &Declared, forged: &Forgery) -> Markup {
+fn payment_item(context: &PageContext<'_>, declared: &Declared, forged: &Forgery) -> Html {
     html! {
         a href=(context.link(&["event", forged.id.as_str()])) { (payment(declared, &forged.flow)) }
         span.faint { ", published by " bdi { (forged.source) } " at " (parts::time(forged.time)) }
@@ -71,7 +71,7 @@ fn payment_item(context: &PageContext<'_>, declared: &Declared, forged: &Forgery
 }
 
 /// `£5.00 from ada to ben`
-pub(super) fn payment(declared: &Declared, flow: &Flow) -> Markup {
+pub(super) fn payment(declared: &Declared, flow: &Flow) -> Html {
     html! {
         (declared.shown(flow.amount.into()))
         @if let Some(from) = &flow.from { @if flow.to.is_some() { " from " } @else { " out of " } bdi { (from) } }
@@ -80,12 +80,12 @@ pub(super) fn payment(declared: &Declared, flow: &Flow) -> Markup {
 }
 
 /// The mark of a forged event in a table.
-pub(super) fn chip(context: &PageContext<'_>, event: &Event) -> Markup {
+pub(super) fn chip(context: &PageContext<'_>, event: &Event) -> Html {
     html! { @if context.declared.is_some_and(|declared| context.log.scan().marks(declared, event)) { " " span.chip.bad { (MARK) } } }
 }
 
 /// Renders the banner at the top of an event's page, if the event is part of a forged payment.
-pub(super) fn banner(context: &mut PageContext<'_>, event: &Arc<Event>) -> Result<Option<Markup>, PageError> {
+pub(super) fn banner(context: &mut PageContext<'_>, event: &Arc<Event>) -> Result<Option<Html>, PageError> {
     let Some(declared) = context.money() else { return Ok(None) };
     let Some(forged) = forgery::around(context.log, declared, event)? else { return Ok(None) };
     let Some(origin) = context.log.at(forged.origin())? else { return Ok(None) };
@@ -103,7 +103,7 @@ pub(super) fn banner(context: &mut PageContext<'_>, event: &Arc<Event>) -> Resul
 }
 
 /// Renders all that the log shows about the publisher of an event.
-pub(super) fn publisher(context: &mut PageContext<'_>, event: &Event, has_links: bool) -> Result<Markup, PageError> {
+pub(super) fn publisher(context: &mut PageContext<'_>, event: &Event, has_links: bool) -> Result<Html, PageError> {
     let tokens = tokens_at(context, event)?;
     let able: Vec<_> = tokens.iter().filter(|token| token.rights.may_publish(&event.event_type, &event.key)).collect();
     let is_service = context.has_service(event.source.as_str());

@@ -1,7 +1,7 @@
 //! The frame of every page: head, navigation, filter, footer.
 
 use dacapo_picture::frame::{brand, buttons, meta, notice, without_direction_marks};
-use maud::{DOCTYPE, Markup, html};
+use maud::{DOCTYPE, Html, html};
 
 use super::{PageContext, violations};
 use crate::filter::{Field, Filter, Status};
@@ -50,18 +50,18 @@ impl<'a> Head<'a> {
 }
 
 /// A whole page.
-pub fn page(context: &PageContext<'_>, head: &Head<'_>, body: &Markup) -> Markup {
+pub fn page(context: &PageContext<'_>, head: &Head<'_>, body: &Html) -> Html {
     // The table of events is not reloaded, since new rows are streamed to it.
     let follows = context.live && head.here != Here::Events;
     document(head.title, &html! { (header(context, head)) (main(context, follows, body)) })
 }
 
 /// Renders a whole page that takes too long to be rendered repeatedly, and so does not follow the log.
-pub(super) fn static_page(context: &PageContext<'_>, title: &str, body: &Markup) -> Markup {
+pub(super) fn static_page(context: &PageContext<'_>, title: &str, body: &Html) -> Html {
     document(title, &html! { (header(context, &Head::below(title))) (main(context, false, body)) })
 }
 
-fn document(title: &str, body: &Markup) -> Markup {
+fn document(title: &str, body: &Html) -> Html {
     html! {
         (DOCTYPE)
         html lang="en" {
@@ -75,7 +75,7 @@ fn document(title: &str, body: &Markup) -> Markup {
     }
 }
 
-fn header(context: &PageContext<'_>, head: &Head<'_>) -> Markup {
+fn header(context: &PageContext<'_>, head: &Head<'_>) -> Html {
     let item = |is_current: bool, link: &str, name: &str| html! { a href=(link) aria-current=[is_current.then_some("page")] { (name) } };
     html! {
         a.skip href="#main" { "Skip to the content" }
@@ -102,7 +102,7 @@ fn header(context: &PageContext<'_>, head: &Head<'_>) -> Markup {
     }
 }
 
-fn main(context: &PageContext<'_>, follows: bool, body: &Markup) -> Markup {
+fn main(context: &PageContext<'_>, follows: bool, body: &Html) -> Html {
     html! {
         main #main tabindex="-1" data-follows[follows] { (violations::run_banner(context)) (body) }
         footer.foot { span { (context.name) } span.grow {} a href="/help" { "Help" } }
@@ -119,7 +119,7 @@ fn example(context: &PageContext<'_>) -> Option<String> {
 }
 
 /// Renders the filter terms that a browser suggests.
-fn suggestions(context: &PageContext<'_>) -> Markup {
+fn suggestions(context: &PageContext<'_>) -> Html {
     let fields = ["key:", "corr:", "source:", "after:", "before:"].map(str::to_owned);
     let states = Status::ALL.into_iter().filter(|state| *state != Status::Conflict || context.run.is_some());
     let states = states.map(|state| format!("status:{}", state.name()));
@@ -130,7 +130,7 @@ fn suggestions(context: &PageContext<'_>) -> Markup {
 }
 
 /// A page without links into a log.
-pub fn alone(title: &str, body: &Markup) -> Markup {
+pub fn alone(title: &str, body: &Html) -> Html {
     let body = html! {
         header.top {
             a.brand href="/" { (brand()) "dacapo" }

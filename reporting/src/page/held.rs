@@ -5,7 +5,7 @@ use dacapo_core::{
     moment::{Moment, MomentError},
 };
 use dacapo_picture::words::{clipped, grouped};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::{PageContext, PageError};
 use crate::{
@@ -54,7 +54,7 @@ impl States {
     }
 
     /// Renders the form for choosing the moment, and the states at that moment.
-    pub(super) fn section(&self, context: &PageContext<'_>, ask: &Ask) -> Markup {
+    pub(super) fn section(&self, context: &PageContext<'_>, ask: &Ask) -> Html {
         let Some(at) = self.at else { return html! {} };
         html! { section aria-labelledby="state" {
             h2 #state { "State at position " (at) }
@@ -82,7 +82,7 @@ impl States {
     }
 
     /// What an event has changed in each service. A click shows the state after it.
-    pub(super) fn changes(&self, position: Position) -> Markup {
+    pub(super) fn changes(&self, position: Position) -> Html {
         html! { @for (service, held) in &self.held {
             @if let Some((changes, state)) = held.steps.get(&position) { details.held {
                 summary {

@@ -1,13 +1,13 @@
 //! `/help`: keys and filters.
 
 use dacapo_picture::frame::keys;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::frame;
 use crate::filter;
 
 /// The page.
-pub fn page() -> Markup {
+pub fn page() -> Html {
     frame::alone(
         "Help",
         &html! {

@@ -10,7 +10,7 @@ use dacapo_picture::{
     rails::{self, EventRows, Order, Row},
     words::grouped,
 };
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::{
     PageContext, PageError,
@@ -28,7 +28,7 @@ const ROWS: usize = 200;
 const FOLDED_MAX: u64 = 20_000;
 
 /// The page of a key, with its states in these services.
-pub(crate) fn show(context: &mut PageContext<'_>, code: &Services, name: &str, ask: &Ask) -> Result<Markup, PageError> {
+pub(crate) fn show(context: &mut PageContext<'_>, code: &Services, name: &str, ask: &Ask) -> Result<Html, PageError> {
     let missing = || PageError::Missing(format!("there is no key {name:?} in this log"));
     let key = Key::new(name.to_owned()).map_err(|_| missing())?;
     let after = Version(ask.get("after").and_then(|text| text.parse().ok()).unwrap_or(0));
@@ -42,7 +42,7 @@ pub(crate) fn show(context: &mut PageContext<'_>, code: &Services, name: &str, a
     let states = States::of(context, code, &key, &positions, ask)?;
     let last = events.last().map_or(after, |event| event.version);
     let money = context.money();
-    let shown = |amount: i128| money.map(|declared| declared.shown(amount)).unwrap_or_default();
+    let shown = |amount: i128| money.map_or_default(|declared| declared.shown(amount));
     let beside = |event: &Event| {
         html! {
             span.mono title="version" { "@" (event.version) }
@@ -121,7 +121,7 @@ fn rows(
     events: &[Arc<Event>],
     head: Version,
     violations: &Violations,
-    beside: &dyn Fn(&Event) -> Markup,
+    beside: &dyn Fn(&Event) -> Html,
 ) -> Result<Vec<Row>, PageError> {
     let (Some(first), Some(last)) = (events.first(), events.last()) else { return Ok(Vec::new()) };
     let outcomes = &context.log.outcomes(events, &context.standing)?;

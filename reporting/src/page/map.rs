@@ -1,7 +1,7 @@
 //! `/map/services`: services, and the events that they exchange.
 
 use dacapo_picture::{frame::zoomable, words::grouped};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::{
     PageContext, PageError,
@@ -15,7 +15,7 @@ use crate::{
 };
 
 /// The page.
-pub fn show(context: &mut PageContext<'_>) -> Result<Markup, PageError> {
+pub fn show(context: &mut PageContext<'_>) -> Result<Html, PageError> {
     let survey = Survey::of(context.log, &context.standing)?;
     let link = |name: &str| context.has_service(name).then(|| context.link(&["service", name]));
     let forged = context.log.scan().findings().unwrap_or_default().payments;

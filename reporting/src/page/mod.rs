@@ -1,7 +1,7 @@
 //! The pages. They work without the script, which adds keyboard shortcuts, zoom, and following the log.
 //!
 //! A page says what it leaves out, and links only to existing pages. Templates escape all text from the log, and links
-//! are built by [`PageContext::link`], which encodes it.
+//! are built by `PageContext::link`, which encodes it.
 
 mod attention;
 mod branches;
@@ -79,7 +79,12 @@ pub struct PageContext<'a> {
 
 impl<'a> PageContext<'a> {
     /// A context for one page.
-    pub fn new(log: &'a mut Log, declared: Option<&'a Declared>, base: &str, name: &str) -> Result<Self, StoreError> {
+    pub(crate) fn new(
+        log: &'a mut Log,
+        declared: Option<&'a Declared>,
+        base: &str,
+        name: &str,
+    ) -> Result<Self, StoreError> {
         let standing = log.standing()?;
         let services = standing.services.iter().map(|service| service.name.as_str());
         let symbols = Symbols::of(services.chain(["$bus"]));
@@ -116,7 +121,7 @@ impl<'a> PageContext<'a> {
     }
 
     /// The address of a page of this log.
-    pub fn link(&self, parts: &[&str]) -> String {
+    pub(crate) fn link(&self, parts: &[&str]) -> String {
         let mut link = self.base.clone();
         for part in parts {
             link.push('/');
@@ -126,17 +131,17 @@ impl<'a> PageContext<'a> {
     }
 
     /// The address of an event's page.
-    pub fn event(&self, event: &Event) -> String {
+    pub(crate) fn event(&self, event: &Event) -> String {
         self.link(&["event", event.id.as_str()])
     }
 
     /// The address of the table with a filter.
-    pub fn table(&self, filter: &str) -> String {
+    pub(crate) fn table(&self, filter: &str) -> String {
         format!("{}?q={}", self.link(&["events"]), encoded(filter))
     }
 
     /// Whether there is a page about a service of this name.
-    pub fn has_service(&self, name: &str) -> bool {
+    pub(crate) fn has_service(&self, name: &str) -> bool {
         self.standing.services.iter().any(|service| service.name.as_str() == name)
     }
 }

@@ -9,7 +9,7 @@ use dacapo_picture::{
     sections::known,
     words::grouped,
 };
-use maud::{Markup, html};
+use maud::{Html, html};
 
 /// At most this many keys are suggested, those with the most events first. Any other can be typed.
 const OFFERED_MAX: usize = 500;
@@ -35,7 +35,7 @@ pub(super) struct Choice<'a> {
 }
 
 /// Renders the form, which works without a script.
-pub(super) fn form(choice: &Choice<'_>) -> Markup {
+pub(super) fn form(choice: &Choice<'_>) -> Html {
     let Choice { heading, action, params, runs, step, key, node } = choice;
     let mut events: BTreeMap<&Key, usize> = BTreeMap::new();
     for record in runs.iter().flat_map(|run| run.records.iter()) {
@@ -63,7 +63,7 @@ pub(super) fn form(choice: &Choice<'_>) -> Markup {
                 option value="" { "–" }
                 @for one in &nodes { option value=(one) selected[Some(one) == *node] { (one) } }
             } }
-            label { "Key " input type="text" name="key" list="of-keys" value=(key.map(Key::as_str).unwrap_or_default()) autocomplete="off" spellcheck="false"; }
+            label { "Key " input type="text" name="key" list="of-keys" value=(key.map_or_default(Key::as_str)) autocomplete="off" spellcheck="false"; }
             datalist #of-keys { @for one in keys.iter().take(OFFERED_MAX) { option value=(one) {} } }
             button type="submit" { "Show" }
         }
@@ -71,7 +71,7 @@ pub(super) fn form(choice: &Choice<'_>) -> Markup {
 }
 
 /// Renders whether the node is running, and what it has not finished.
-pub(super) fn node_status(moment: &Moment) -> Markup {
+pub(super) fn node_status(moment: &Moment) -> Html {
     html! {
         p { @match moment.alive_since {
             Some(from) => { "Running since step " (from) ". " },
@@ -85,7 +85,7 @@ pub(super) fn node_status(moment: &Moment) -> Markup {
 }
 
 /// Renders the state of the node at the step.
-pub(super) fn panel(moment: &Moment, declared: Option<&Declared>) -> Markup {
+pub(super) fn panel(moment: &Moment, declared: Option<&Declared>) -> Html {
     html! {
         section.moment {
             h3 { (moment.node) }

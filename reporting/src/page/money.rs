@@ -8,7 +8,7 @@ use dacapo_picture::{
     file,
     words::{count, grouped},
 };
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::{
     PageContext, PageError, event, forged,
@@ -28,7 +28,7 @@ const LARGEST_MAX: usize = 10;
 const TRACED_MAX: usize = 100;
 
 /// The page.
-pub fn show(context: &mut PageContext<'_>, ask: &Ask) -> Result<Markup, PageError> {
+pub fn show(context: &mut PageContext<'_>, ask: &Ask) -> Result<Html, PageError> {
     let declared = declared(context)?;
     let body = match trace(context, declared, ask)? {
         None => start_page(context, declared)?,
@@ -125,7 +125,7 @@ fn trace<'a>(context: &mut PageContext<'_>, declared: &'a Declared, ask: &Ask) -
 }
 
 /// Renders the start page: the forged payments, and the largest of the newest ones.
-fn start_page(context: &mut PageContext<'_>, declared: &Declared) -> Result<Markup, PageError> {
+fn start_page(context: &mut PageContext<'_>, declared: &Declared) -> Result<Html, PageError> {
     let types = declared.paying_types().filter_map(|name| EventType::new(name.to_owned()).ok()).collect();
     let newest = context.log.ask(&Query { types, newest_first: true, ..Query::default() })?;
     let mut payments: Vec<_> = newest.events.iter().filter_map(|event| Some((event, declared.flow(event)?))).collect();
@@ -148,7 +148,7 @@ fn start_page(context: &mut PageContext<'_>, declared: &Declared) -> Result<Mark
     })
 }
 
-fn form(account: Option<&str>, example: Option<&str>, way: Way) -> Markup {
+fn form(account: Option<&str>, example: Option<&str>, way: Way) -> Html {
     html! {
         form.within method="get" role="search" aria-label="Accounts" {
             label for="account" { "Account" }

@@ -9,12 +9,12 @@ use dacapo_core::{
     streams::MOVED_BY,
 };
 use dacapo_picture::words::count;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::{PageContext, parts};
 
 /// Renders where the log came from, or nothing if it began empty.
-pub(super) fn card(context: &mut PageContext<'_>) -> Result<Markup, StoreError> {
+pub(super) fn card(context: &mut PageContext<'_>) -> Result<Html, StoreError> {
     let event = context.log.ask(&Origin::query())?.events.pop();
     Ok(html! { @if let Some((origin, event)) = event.as_deref().and_then(|event| Some((Origin::of(event)?, event))) {
         div.card.warn { p {
@@ -32,7 +32,7 @@ pub(super) fn card(context: &mut PageContext<'_>) -> Result<Markup, StoreError> 
 }
 
 /// Explains why a fork, a join or a move has skipped an event for some services.
-pub(super) fn skip_reasons(context: &mut PageContext<'_>, event: &Arc<Event>) -> Result<Markup, StoreError> {
+pub(super) fn skip_reasons(context: &mut PageContext<'_>, event: &Arc<Event>) -> Result<Html, StoreError> {
     let completions = context.log.completions(std::slice::from_ref(event))?;
     let why = |completion: &Completion| match completion.instance.as_ref()?.as_str() {
         MOVED_BY => Some("the service was done with its former version when it moved"),

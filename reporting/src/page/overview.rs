@@ -1,7 +1,7 @@
 //! `/`: what needs attention, the services, and the newest events.
 
 use dacapo_picture::{frame::figure, words::grouped};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::{
     PageContext, PageError, attention, event_table,
@@ -12,7 +12,7 @@ use super::{
 const NEWEST_MAX: usize = 14;
 
 /// Renders the page.
-pub(crate) fn show(context: &mut PageContext<'_>, sources: Sources<'_>) -> Result<Markup, PageError> {
+pub(crate) fn show(context: &mut PageContext<'_>, sources: Sources<'_>) -> Result<Html, PageError> {
     let (overview, note) = attention::overview(context, sources.bus)?;
     let problems = attention::list(context, &overview, sources.judged, sources.bus)?;
     let mut newest = context.log.newest(NEWEST_MAX)?;

@@ -5,7 +5,7 @@ use dacapo_core::{
     CorrelationId, Event, Key, Position, ServiceName, WallTime, bookkeeping::is_bookkeeping, hooks::Clock as _,
 };
 use dacapo_picture::words::{lasting, shortened};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::{PageContext, summary::summary, workflows::elements::copyable};
 use crate::{
@@ -15,33 +15,28 @@ use crate::{
 };
 
 /// The heading of a column of times. The script changes its zone together with that of the times.
-pub(crate) fn time_heading() -> Markup {
+pub(crate) fn time_heading() -> Html {
     html! { "Time (" span.zone { "UTC" } ")" }
 }
 
 /// An event's type as a link, and a summary of its payload.
-pub(super) fn happened(context: &PageContext<'_>, event: &Event) -> Markup {
+pub(super) fn happened(context: &PageContext<'_>, event: &Event) -> Html {
     html! { a.event href=(context.event(event)) { (event.event_type) } (super::personal::chip(event)) (super::forged::chip(context, event)) " " bdi.data { (summary(context.declared, event)) } }
 }
 
 /// A time, with its date as a separate element.
-pub fn time(time: WallTime) -> Markup {
+pub fn time(time: WallTime) -> Html {
     dacapo_picture::frame::time(time)
 }
 
 /// A time, with its age unless the log is a recorded run's.
-pub(super) fn since(context: &PageContext<'_>, then: WallTime) -> Markup {
+pub(super) fn since(context: &PageContext<'_>, then: WallTime) -> Html {
     let age_us = SystemClock::new().now().wall.0.saturating_sub(then.0);
     html! { span.dated.nowrap { (time(then)) } @if context.live { " " span.nowrap { "(" (lasting(age_us)) " ago)" } } }
 }
 
 /// Renders the command that retries a parked key. A recorded run has no bus, so it gets none.
-pub(super) fn retry(
-    context: &PageContext<'_>,
-    service: &ServiceName,
-    key: &Key,
-    bus: Option<&dyn RunningBus>,
-) -> Markup {
+pub(super) fn retry(context: &PageContext<'_>, service: &ServiceName, key: &Key, bus: Option<&dyn RunningBus>) -> Html {
     let command = retry_command(service, key, bus.and_then(RunningBus::address)).filter(|_| context.live);
     html! { @if let Some(command) = command { div.remedy { span { "Once the cause is fixed:" } (copyable(&command, "Command")) } } }
 }
@@ -56,7 +51,7 @@ fn retry_command(service: &ServiceName, key: &Key, bus: Option<&str>) -> Option<
 }
 
 /// A source or service: its symbol and its name, as a link if it has a page.
-pub fn service(context: &PageContext<'_>, name: &str) -> Markup {
+pub fn service(context: &PageContext<'_>, name: &str) -> Html {
     let sign = symbols::mark(&context.symbols.symbol(name));
     html! {
         @if context.has_service(name) { a.who href=(context.link(&["service", name])) { (sign) (name) } }
@@ -65,31 +60,31 @@ pub fn service(context: &PageContext<'_>, name: &str) -> Markup {
 }
 
 /// A key.
-pub fn key(context: &PageContext<'_>, key: &Key) -> Markup {
+pub fn key(context: &PageContext<'_>, key: &Key) -> Html {
     html! { a.mono href=(context.link(&["key", key.as_str()])) title=(key) { (shortened(key.as_str(), 30)) } }
 }
 
 /// A correlation, shortened.
-pub fn correlation(context: &PageContext<'_>, id: &CorrelationId) -> Markup {
+pub fn correlation(context: &PageContext<'_>, id: &CorrelationId) -> Html {
     html! {
         a.mono href=(context.link(&["correlation", id.as_str()])) title=(id) { (shortened(id.as_str(), 14)) }
     }
 }
 
 /// A button that leads to the workflow of an event. Bookkeeping has none.
-pub(super) fn workflow_button(context: &PageContext<'_>, event: &Event) -> Markup {
+pub(super) fn workflow_button(context: &PageContext<'_>, event: &Event) -> Html {
     html! { @if !is_bookkeeping(&event.event_type) {
         a.button href=(context.link(&["workflow", event.id.as_str()])) { "What became of its workflow" }
     } }
 }
 
 /// An event by its position.
-pub fn position(context: &PageContext<'_>, position: Position) -> Markup {
+pub fn position(context: &PageContext<'_>, position: Position) -> Html {
     html! { a.mono href=(context.link(&["at", &position.to_string()])) { (position) } }
 }
 
 /// A short label for how each service has handled an event.
-pub fn outcome_chips(handlings: &[Handling]) -> Markup {
+pub(crate) fn outcome_chips(handlings: &[Handling]) -> Html {
     html! {
         @for handling in handlings {
             @let (class, text) = chip(&handling.state);
@@ -99,14 +94,14 @@ pub fn outcome_chips(handlings: &[Handling]) -> Markup {
 }
 
 /// How often an event met a conflict, if it did.
-pub fn conflicts(times: u64) -> Markup {
+pub(crate) fn conflicts(times: u64) -> Html {
     html! {
         @if times > 0 { " " span.chip.warn title="the state that it depended on had changed" { "conflict ×" (times) } " " }
     }
 }
 
 /// The CSS class and the label of a state.
-pub fn chip(state: &State) -> (&'static str, String) {
+pub(crate) fn chip(state: &State) -> (&'static str, String) {
     match state {
         State::Completed { attempt, .. } if *attempt > 1 => ("warn", format!("completed, attempt {attempt}")),
         State::Completed { .. } => ("good", "completed".to_owned()),
@@ -119,7 +114,7 @@ pub fn chip(state: &State) -> (&'static str, String) {
 }
 
 /// A bar whose length is a share of the largest.
-pub fn bar(value: u64, most: u64) -> Markup {
+pub fn bar(value: u64, most: u64) -> Html {
     let width = u128::from(value) * 120 / u128::from(most.max(1));
     html! {
         svg.bar width="120" height="8" aria-hidden="true" {

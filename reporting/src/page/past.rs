@@ -7,7 +7,7 @@ use dacapo_core::{
     store::Query,
 };
 use dacapo_picture::{frame::figure, words::grouped};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::{PageContext, PageError, frame, parts};
 use crate::{code::Services, forms::Forms};
@@ -20,7 +20,7 @@ const REHEARSED_MAX: u64 = 10_000;
 const POSITIONS_SHOWN: usize = 8;
 
 /// Renders the *forms* of the event type `name`: every set of fields that it was written with.
-pub(crate) fn forms(context: &mut PageContext<'_>, name: &str) -> Result<Markup, PageError> {
+pub(crate) fn forms(context: &mut PageContext<'_>, name: &str) -> Result<Html, PageError> {
     let missing = || PageError::Missing(format!("there is no event of the type {name:?} in this log"));
     let types = vec![EventType::new(name.to_owned()).map_err(|_| missing())?];
     let mut query = Query { types, cursor: Some(Position::ZERO), ..Query::default() };
@@ -54,7 +54,7 @@ pub(crate) fn forms(context: &mut PageContext<'_>, name: &str) -> Result<Markup,
 }
 
 /// Renders the recorded decisions that the service's current code would make differently.
-pub(crate) fn rehearsal(context: &mut PageContext<'_>, services: &Services, name: &str) -> Result<Markup, PageError> {
+pub(crate) fn rehearsal(context: &mut PageContext<'_>, services: &Services, name: &str) -> Result<Html, PageError> {
     let missing =
         || PageError::Missing(format!("the code of {name:?} is not at hand; start the viewer with --services DIR"));
     let code = services.iter().find(|code| code.name() == name).ok_or_else(missing)?;
@@ -84,7 +84,7 @@ pub(crate) fn rehearsal(context: &mut PageContext<'_>, services: &Services, name
 }
 
 /// Renders the request, if the event is a recorded response.
-pub(super) fn request(context: &PageContext<'_>, event: &Event) -> Markup {
+pub(super) fn request(context: &PageContext<'_>, event: &Event) -> Html {
     let Some(Answered { status, body, request: Some(asked), .. }) = Answered::of(event) else { return html! {} };
     html! { section aria-labelledby="request" {
         h2 #request { "Request" }

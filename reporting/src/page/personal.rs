@@ -7,18 +7,18 @@ use dacapo_core::{
         annex::{ABSENCE, Lifetime},
     },
 };
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::PageContext;
 
 /// Renders the label that a table row gets if the event has forgotten fields, or is a request that has expired.
-pub(super) fn chip(event: &Event) -> Markup {
+pub(super) fn chip(event: &Event) -> Html {
     html! { @if let Some(absence) = event.attributes.get(ABSENCE) { " " span.chip { (absence) } }
     @else if let Some(fields) = event.attributes.get(FORGOTTEN) { " " span.chip.warn title=(fields) { "forgotten" } } }
 }
 
 /// Renders the section of the event's page that lists its personal fields.
-pub(super) fn section(context: &PageContext<'_>, event: &Event) -> Markup {
+pub(super) fn section(context: &PageContext<'_>, event: &Event) -> Html {
     let parts = personal::parts(event);
     html! {
         @if !parts.is_empty() && Lifetime::of(event).is_none() {

@@ -13,7 +13,7 @@ use dacapo_picture::{
     rails::{Notes, Row, Shape, Tone},
     words::count,
 };
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::{PageContext, PageError, forged, parts, personal, violations::breaking_position};
 use crate::outcomes::{Handling, Outcomes, State};
@@ -78,7 +78,7 @@ impl Annotator<'_> {
 
     /// What is wrong with an event: the rules that it has broken, and the errors that stop it.
     /// If a handler fails at an earlier event of the same key, this event is said to be "behind" that one.
-    pub(super) fn errors(&self, event: &Event) -> Markup {
+    pub(super) fn errors(&self, event: &Event) -> Html {
         html! {
             @for problem in self.problems.iter().filter(|it| breaking_position(it) == Some(event.position)) { p.error {
                 strong { "Breaks the rule " (problem.invariant) @if problem.id != self.subject { " for " bdi { (problem.id) } } ": " } bdi { (problem.message) }
@@ -100,7 +100,7 @@ impl Annotator<'_> {
     }
 
     /// Describes how a service handled `event`. A completion is plain text, since green would suggest that it was correct.
-    fn describe_handling(&self, event: &Event, handling: &Handling) -> Markup {
+    fn describe_handling(&self, event: &Event, handling: &Handling) -> Html {
         let State::Completed { produced, attempt, instance, .. } = &handling.state else {
             // If the service is awaited, `awaited_rows` or `errors` names it already.
             let has_wait = self.waits_at(event).any(|wait| wait.reason.service() == Some(&handling.service));
@@ -124,7 +124,7 @@ pub(super) fn folded_label(events: usize, is_repeat: bool) -> String {
     format!("… {prefix}{}", count(events as u64, one, many))
 }
 
-pub(super) fn awaited_row(words: &Markup) -> Row {
+pub(super) fn awaited_row(words: &Html) -> Row {
     Row::new(Some(Shape::Awaited), Tone::Plain, html! { p { span.kind { "Awaited" } " " (words) } })
 }
 

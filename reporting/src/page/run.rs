@@ -13,7 +13,7 @@ use dacapo_picture::{
     sections::{closed, facts, faults, knowledge, opening, plan},
     words::grouped,
 };
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::{
     PageError,
@@ -27,7 +27,7 @@ const WINDOW_ROWS: usize = 120;
 const ROWS_BEFORE: usize = 90;
 
 /// Renders the page's body. `base` is the URL prefix of the pages of the run's log, or `None` if there are none.
-pub fn body(run: &Run, declared: Option<&Declared>, ask: &Ask, base: Option<&str>) -> Result<Markup, PageError> {
+pub fn body(run: &Run, declared: Option<&Declared>, ask: &Ask, base: Option<&str>) -> Result<Html, PageError> {
     let quiet = ask.get("quiet").is_some();
     // A step, key or node refers to records, so a URL that names one shows records unless it asks for the story.
     let names_record = run.has_bus() && ["step", "key", "node"].iter().any(|name| ask.get(name).is_some());

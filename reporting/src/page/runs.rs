@@ -5,10 +5,10 @@ use dacapo_picture::{
     run::{Manifest, RunError},
     words::{grouped, span},
 };
-use maud::{Markup, html};
+use maud::{Html, html};
 
 /// Renders the table of runs. Each run is given as its id and its manifest.
-pub fn list(runs: &[(String, Manifest)]) -> Markup {
+pub fn list(runs: &[(String, Manifest)]) -> Html {
     html! {
         h1 { "Runs" }
         @if runs.is_empty() { p.empty { "There are no recorded runs here. " code { "dacapo sim" } " records the first failure of a campaign; " code { "dacapo replay SEED --view" } " records any run." } }
@@ -42,7 +42,7 @@ pub fn list(runs: &[(String, Manifest)]) -> Markup {
 }
 
 /// Lists the runs that cannot be read, with their errors.
-pub fn unreadable(errors: &[RunError]) -> Markup {
+pub(crate) fn unreadable(errors: &[RunError]) -> Html {
     html! {
         @if !errors.is_empty() {
             h2 { "Runs that cannot be read" }

@@ -5,7 +5,7 @@ use dacapo_picture::{
     frame::figure,
     words::{count, grouped, span},
 };
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::{
     PageContext, PageError,
@@ -27,7 +27,7 @@ pub(crate) fn show(
     code: &Services,
     bus: Option<&dyn RunningBus>,
     name: &str,
-) -> Result<Markup, PageError> {
+) -> Result<Html, PageError> {
     let mut standing = context.standing.clone();
     let listed = standing.lanes.iter_mut().filter(|lane| lane.service.as_str() == name).take(LANES_SHOWN);
     parked_reasons::recall(context.log.store(), listed)?;

@@ -6,13 +6,13 @@ use dacapo_picture::{
     sections::closed,
     words::{grouped, lasting},
 };
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::{PageContext, parts};
 
 const ROWS_MAX: usize = 100;
 
-pub(super) fn show(context: &PageContext<'_>, overview: &Overview) -> Markup {
+pub(super) fn show(context: &PageContext<'_>, overview: &Overview) -> Html {
     // The rows of the three tables are rendered first, so that `table` can leave out a table that has none.
     let age_cell = |since: Option<WallTime>| html! { td.mono.nowrap { @if let Some(since) = since { (duration::show(overview.age(since))) } @else { "–" } } };
     let services = html! { @for service in &overview.services { tr {
@@ -53,8 +53,8 @@ pub(super) fn show(context: &PageContext<'_>, overview: &Overview) -> Markup {
 }
 
 /// Renders a table, or nothing if there are no rows.
-fn table(columns: &[&str], rows: &Markup) -> Markup {
-    html! { @if !rows.0.is_empty() { div.scroll { table {
+fn table(columns: &[&str], rows: &Html) -> Html {
+    html! { @if !dacapo_picture::frame::is_blank(rows) { div.scroll { table {
         thead { tr { @for name in columns { th scope="col" { (name) } } } }
         tbody { (rows) }
     } } } }

@@ -2,7 +2,7 @@
 
 use dacapo_core::{WallTime, duration, store::StoreError, uri::encoded};
 use dacapo_picture::{calendar, words::count};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::{PageContext, PageError, events::position, parts};
 use crate::{
@@ -44,7 +44,7 @@ pub(super) fn link(context: &PageContext<'_>, ask: &Ask, path: &[&str], more: &[
 }
 
 /// Renders the form that chooses a span. It is expanded while a span is chosen.
-pub(super) fn form(context: &PageContext<'_>, ask: &Ask, page: &str) -> Markup {
+pub(super) fn form(context: &PageContext<'_>, ask: &Ask, page: &str) -> Html {
     let (link, show) = (context.link(&[page]), ask.get("show"));
     let preset_url = |last: &str| {
         let parameters =
@@ -65,7 +65,7 @@ pub(super) fn form(context: &PageContext<'_>, ask: &Ask, page: &str) -> Markup {
 }
 
 /// Says which part of the log was read, and links to the older part and the newest part.
-pub(super) fn coverage_note(context: &PageContext<'_>, ask: &Ask, path: &[&str], counts: &WorkflowCounts) -> Markup {
+pub(super) fn coverage_note(context: &PageContext<'_>, ask: &Ask, path: &[&str], counts: &WorkflowCounts) -> Html {
     let url_before =
         |before: &str| link(context, ask, path, &[("before", before), ("show", ask.get("show").unwrap_or_default())]);
     html! { p.part.dated.cut[counts.part.has_older] {
@@ -81,7 +81,7 @@ pub(super) fn coverage_note(context: &PageContext<'_>, ask: &Ask, path: &[&str],
 }
 
 fn last_event_time(context: &mut PageContext<'_>) -> Result<WallTime, StoreError> {
-    Ok(context.log.at(context.standing.end)?.map(|last| last.time).unwrap_or_default())
+    Ok(context.log.at(context.standing.end)?.map_or_default(|last| last.time))
 }
 
 /// Parses the query parameter `name` as a time. A browser's date field sends no time zone, so the default is UTC.

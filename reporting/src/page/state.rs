@@ -3,12 +3,12 @@
 use std::sync::Arc;
 
 use dacapo_core::Event;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::parts;
 use crate::progress::{self, Obstacle, Progress, called, step_name};
 
-pub(super) fn chip(progress: Progress) -> Markup {
+pub(super) fn chip(progress: Progress) -> Html {
     let class = match progress {
         Progress::Completed => "good",
         Progress::Unknown => "quiet",
@@ -19,7 +19,7 @@ pub(super) fn chip(progress: Progress) -> Markup {
 }
 
 /// Describes what is being waited for. The text is shown after the chip.
-pub(super) fn obstacle(obstacle: &Obstacle) -> Markup {
+pub(super) fn obstacle(obstacle: &Obstacle) -> Html {
     let event_type = obstacle.event.event_type.as_str();
     html! {
         @if let Some((event_type, due)) = obstacle.timer() { strong { (event_type) } ", due " span.dated { (parts::time(due)) } }
@@ -29,7 +29,7 @@ pub(super) fn obstacle(obstacle: &Obstacle) -> Markup {
 }
 
 /// Names the types of the events with which `events` end.
-pub(super) fn ending(events: &[Arc<Event>]) -> Markup {
+pub(super) fn ending(events: &[Arc<Event>]) -> Html {
     let ending = progress::ending(events);
     html! {
         @if ending.is_empty() { span.faint { "nothing followed" } }

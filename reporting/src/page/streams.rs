@@ -7,7 +7,7 @@ use dacapo_core::{
     streams::{MOVED, Moved, READINGS_NOTED, Readings, Retirements, has_version},
 };
 use dacapo_picture::words::day_and_clock;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::{PageContext, parts};
 use crate::filter::{Field, Filter};
@@ -16,7 +16,7 @@ use crate::filter::{Field, Filter};
 const TYPES_SHOWN: usize = 200;
 
 /// Renders the section, or nothing if the log has no public types and no service has moved.
-pub(super) fn section(context: &mut PageContext<'_>) -> Result<Markup, StoreError> {
+pub(super) fn section(context: &mut PageContext<'_>) -> Result<Html, StoreError> {
     // Retirements are folded from all their events. For the readings, and for each service's moves, the newest event is enough.
     let (mut retirements, mut readings, mut moved) = (Retirements::default(), Readings::default(), Vec::<Moved>::new());
     let mut query = Query { types: Retirements::types(), ..Query::default() };

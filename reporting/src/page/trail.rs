@@ -7,7 +7,7 @@ use dacapo_picture::{
     frame::zoomable,
     words::{count, grouped},
 };
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::{PageContext, parts};
 use crate::{
@@ -31,7 +31,7 @@ pub(super) struct Trace<'a> {
     /// `None` if the trace starts from payments, which are then part of the trail.
     pub(super) start: Option<Start>,
     /// A sentence that says which money is traced.
-    pub(super) about: Markup,
+    pub(super) about: Html,
     pub(super) trail: Trail,
     /// The moves of the trail that nobody requested, ordered by position.
     pub(super) forged: Vec<Forgery>,
@@ -41,7 +41,7 @@ pub(super) struct Trace<'a> {
 type Pages<'a> = Option<&'a PageContext<'a>>;
 
 impl Trace<'_> {
-    pub(super) fn render(&self, pages: Pages<'_>) -> Markup {
+    pub(super) fn render(&self, pages: Pages<'_>) -> Html {
         let Self { declared, start, trail, .. } = self;
         let is_forwards = self.way == Way::Forwards;
         html! {
@@ -69,7 +69,7 @@ impl Trace<'_> {
     }
 
     /// Warns how much money left each account without a request of its owner.
-    fn forgery_warning(&self, pages: Pages<'_>) -> Markup {
+    fn forgery_warning(&self, pages: Pages<'_>) -> Html {
         let mut by_payer: BTreeMap<String, Vec<&Move>> = BTreeMap::new();
         for one in self.trail.moves.iter().filter(|one| self.is_forged(one)) {
             by_payer.entry(self.party_names(one).0).or_default().push(one);
@@ -99,7 +99,7 @@ impl Trace<'_> {
     }
 
     /// Draws a node for each party, and an edge with the sum of the moves for each pair of payer and recipient.
-    fn picture(&self, pages: Pages<'_>) -> Markup {
+    fn picture(&self, pages: Pages<'_>) -> Html {
         let ends: Vec<_> = self.trail.moves.iter().map(|one| self.party_names(one)).collect();
         let (mut by_pair, mut names) = (BTreeMap::<_, Vec<&Move>>::new(), Vec::new());
         for (one, pair) in self.trail.moves.iter().zip(&ends) {
@@ -140,7 +140,7 @@ impl Trace<'_> {
         draw::map::draw_accounts(&flows.collect(), &names, &Symbols::of(names.iter().copied()), &link, &amount, &edge)
     }
 
-    fn table(&self, pages: Pages<'_>) -> Markup {
+    fn table(&self, pages: Pages<'_>) -> Html {
         let party = |account: &Option<String>, name: &str| {
             html! {
                 @if account.is_some() { a.mono href=[self.link_to(pages, name)] { (name) } } @else { em { (name) } }
@@ -180,7 +180,7 @@ fn events_link(pages: Pages<'_>, moves: &[&Move]) -> Option<String> {
 }
 
 /// Says in one sentence where the money is now.
-fn summary(declared: &Declared, start: Option<&Start>, whereabouts: &Whereabouts) -> Markup {
+fn summary(declared: &Declared, start: Option<&Start>, whereabouts: &Whereabouts) -> Html {
     let Whereabouts { accounts, outside, unknown } = whereabouts;
     let (named, others) = accounts.split_at(accounts.len().min(NAMED_MAX));
     // If all the money of an account is traced, what that account holds of it has come back.

@@ -4,7 +4,7 @@ use std::{collections::BTreeSet, sync::Arc};
 
 use dacapo_check::{Problem, Snapshot};
 use dacapo_core::{Event, Key, Position, uri::encoded};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::{
     PageContext, PageError,
@@ -46,7 +46,7 @@ impl Violations {
         self.0.first().map(|problem| if problem.is_stuck { "stuck" } else { "violated" })
     }
 
-    pub(crate) fn banner(&self, context: &PageContext<'_>) -> Markup {
+    pub(crate) fn banner(&self, context: &PageContext<'_>) -> Html {
         // The run's own violation is left out, because each page of a run already begins with it.
         let others: Vec<_> =
             self.0.iter().filter(|it| !context.log.violation().is_some_and(|own| is_same(own, it))).collect();
@@ -58,7 +58,7 @@ impl Violations {
 }
 
 /// Names the violation of the run whose log is shown.
-pub(super) fn run_banner(context: &PageContext<'_>) -> Markup {
+pub(super) fn run_banner(context: &PageContext<'_>) -> Html {
     html! { @if let Some(run) = &context.run { @if let Some(violation) = &run.manifest.violation { div.alert #failure {
         a href={ "/run/" (encoded(&run.id)) } { "This run has failed" } ". "
         @match context.log.violation() {
@@ -81,7 +81,7 @@ pub(super) fn is_same(one: &Problem, other: &Problem) -> bool {
     (&one.id, &one.invariant) == (&other.id, &other.invariant)
 }
 
-fn sentence(context: &PageContext<'_>, problem: &Problem) -> Markup {
+fn sentence(context: &PageContext<'_>, problem: &Problem) -> Html {
     html! {
         a.mono href=(id_link(context, &problem.id)) { bdi { (problem.id) } }
         @if problem.is_stuck { " is stuck in " } @else { " violates " }

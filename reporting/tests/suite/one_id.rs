@@ -11,7 +11,7 @@ use crate::support::{Book, Scratch, get, judged_site, links, page, site};
 const STORE: &str = "shop.db";
 
 fn order() -> Workflow {
-    Workflow::new("paid_or_expired", ["Placed"], ["Paid", "Expired"]).within(Duration::from_secs(1_200))
+    Workflow::new("paid_or_expired", ["Placed"], ["Paid", "Expired"]).within(Duration::from_mins(20))
 }
 
 /// The store without declarations, and with them.

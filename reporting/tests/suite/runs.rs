@@ -322,7 +322,7 @@ fn the_log_of_a_run_knows_what_met_a_conflict() {
     for target in ["/in/one/key/acc-alice", "/in/one/correlation/c-1", "/in/one/correlation/c-1?view=table"] {
         assert_eq!(page(&mut site, target).matches(">conflict ×1<").count(), 2, "{target}");
     }
-    assert!(page(&mut site, "/in/one/correlation/c-1?as=jsonl&q=status:conflict").lines().count() == 2);
+    assert_eq!(page(&mut site, "/in/one/correlation/c-1?as=jsonl&q=status:conflict").lines().count(), 2);
 
     // The same file without its trace.
     let mut site = support::site(&run.log());

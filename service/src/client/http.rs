@@ -87,7 +87,8 @@ impl Ask {
 
     /// Adds a header. The error says why `text` is not valid in it.
     pub(crate) fn with_header(mut self, name: HeaderName, text: &str) -> Result<Self, String> {
-        let value = text.parse().map_err(|_| format!("{text:?} is not valid in the header {name}"))?;
+        let value = HeaderValue::from_bytes(text.as_bytes())
+            .map_err(|_| format!("{text:?} is not valid in the header {name}"))?;
         self.headers.insert(name, value);
         Ok(self)
     }
@@ -367,7 +368,7 @@ impl Http {
             ..Failure::new(format!("{:?} is not a valid path: {error}", ask.target), false)
         })?;
         *request.headers_mut() = ask.headers.clone();
-        let host = HeaderValue::from_str(bus.host()).expect("an address that was read is a header");
+        let host = HeaderValue::from_bytes(bus.host().as_bytes()).expect("an address that was read is a header");
         request.headers_mut().insert(HOST, host);
         if ask.method == Method::GET && self.seen() > Position::ZERO {
             request.headers_mut().entry(MIN_POSITION).or_insert(self.seen().0.into());
@@ -444,7 +445,7 @@ impl Streaming {
     /// The rest of the body.
     pub(crate) async fn rest(self) -> Bytes {
         let body = Limited::new(self.response.into_body(), BODY_BYTES_MAX).collect().await;
-        body.map(http_body_util::Collected::to_bytes).unwrap_or_default()
+        body.map_or_default(http_body_util::Collected::to_bytes)
     }
 }
 

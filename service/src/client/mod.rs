@@ -288,7 +288,7 @@ impl Client {
     /// Downloads a backup: a store that a bus can be started on. `rate` limits how many bytes the bus copies in a
     /// second. There is no deadline.
     pub async fn back_up(&self, rate: Option<u64>, to: &mut impl io::Write) -> Result<BackedUp, ClientError> {
-        let rate = rate.map(|rate| format!("?rate={rate}")).unwrap_or_default();
+        let rate = rate.map_or_default(|rate| format!("?rate={rate}"));
         let ask = Ask::get(format!("{}{rate}", targets::path(&["v1", "backup"])));
         self.check_is_bus().await?;
         let sent = self.http.send(&ask, Duration::MAX).await;

@@ -51,7 +51,7 @@ impl BusAddress {
     }
 
     /// Whether to use TLS.
-    pub fn is_tls(&self) -> bool {
+    pub(crate) fn is_tls(&self) -> bool {
         self.is_tls
     }
 

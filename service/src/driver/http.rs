@@ -33,7 +33,7 @@ use super::{
 use crate::service::{Caller, Request, Response, Route};
 
 /// Beyond this many requests in flight, requests get 503. The machine has its own limit, which is usually lower.
-pub const HTTP_REQUESTS_MAX: usize = 4_096;
+pub(crate) const HTTP_REQUESTS_MAX: usize = 4_096;
 
 /// Carries a position: in a response, where the request's events end; in a request, what a view must have seen.
 pub const POSITION_HEADER: &str = "Dacapo-Position";

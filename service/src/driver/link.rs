@@ -57,7 +57,7 @@ impl<C: Connect> Link<C> {
         let (stream, _) = open(&self.buses).await?;
         let mut session = Session { socket: Socket::new(stream, 0), unread: VecDeque::new() };
         session.send(&[hello.into()]).await;
-        match timeout(CONNECT_DEADLINE, session.hear()).await {
+        match timeout(CONNECT_DEADLINE, session.next_frame()).await {
             Ok(Ok(FromBus::Welcome(welcome))) => Ok((session, welcome)),
             Ok(Ok(FromBus::Error(error))) => Err(Obstacle::from_error(&error)),
             Ok(Ok(other)) => Err(Obstacle::Away(format!("it responded to `hello` with `{}`", other.kind()))),
@@ -77,7 +77,7 @@ impl<C: Connect> Session<C> {
     }
 
     /// The next frame, or why the connection has ended. The future may be dropped at any time.
-    pub async fn hear(&mut self) -> Result<FromBus, String> {
+    pub async fn next_frame(&mut self) -> Result<FromBus, String> {
         loop {
             if let Some(frame) = self.unread.pop_front() {
                 return Ok(frame);

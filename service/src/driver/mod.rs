@@ -17,7 +17,6 @@ pub(crate) mod health;
 #[cfg(feature = "net")]
 mod http;
 #[cfg(feature = "net")]
-#[doc(hidden)]
 pub mod link;
 mod points;
 #[cfg(feature = "net")]
@@ -40,19 +39,19 @@ pub use self::points::{identity_of_request, point_of};
 #[cfg(feature = "tls")]
 pub use self::tls::{BusConnect, BusStream, TlsError, TlsRoots};
 #[cfg(feature = "net")]
-pub use self::{
-    address::{BusAddress, BusAddressError},
-    connect::{Connect, TcpConnect, find_leader},
-    http::{HTTP_REQUESTS_MAX, POSITION_HEADER},
-    refusal::Refusal,
-    run::{DriverError, run, run_among},
-};
-#[cfg(feature = "net")]
 pub(crate) use self::{
     connect::NO_HTTP,
     http::Requests,
     roles::ANY_ROLE,
     run::{HttpServer, run_woken},
+};
+#[cfg(feature = "net")]
+pub use {
+    self::address::{BusAddress, BusAddressError},
+    self::connect::{Connect, TcpConnect, find_leader},
+    self::http::POSITION_HEADER,
+    self::refusal::Refusal,
+    self::run::{DriverError, run, run_among},
 };
 
 /// How long connecting may take, including the WebSocket handshake. A host that drops packets never refuses a connection.

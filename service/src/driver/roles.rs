@@ -66,7 +66,7 @@ async fn fetch_role<C: Connect>(bus: &C, open: &mut Option<Open<C::Io>>) -> Opti
         Some(open) => open,
         None => http1::handshake(TokioIo::new(bus.connect().await.ok()?)).await.ok()?,
     };
-    let request = Request::get(ANY_ROLE).header(HOST, bus.host()).body(Empty::new()).ok()?;
+    let request = Request::get(ANY_ROLE).header(HOST, bus.host().as_bytes()).body(Empty::new()).ok()?;
     let mut answer = Box::pin(async move {
         sender.ready().await.ok()?;
         let (head, body) = sender.send_request(request).await.ok()?.into_parts();

@@ -20,7 +20,6 @@ enum RouteMatch {
 }
 
 /// Why [`find`] has found no route.
-#[doc(hidden)]
 #[derive(Debug)]
 pub struct Unrouted {
     pub response: Response,
@@ -30,7 +29,6 @@ pub struct Unrouted {
 }
 
 /// Returns a request's route and its parameters: the values of the path's `{…}` segments, and the query's fields.
-#[doc(hidden)]
 pub fn find(
     routes: &[Route],
     method: &str,
@@ -59,7 +57,6 @@ pub fn find(
 }
 
 /// The method of this name. For any other name, the one that is most like it: `GET` if it changes nothing, else `POST`.
-#[doc(hidden)]
 pub fn nearest_method(name: &str) -> Method {
     match name {
         "PUT" => Method::Put,

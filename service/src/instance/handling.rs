@@ -228,7 +228,7 @@ impl AnyInstance {
 
     /// Returns when to resend a completion that has no reply: by then the bus would have taken the delivery back.
     fn resend_at(&self) -> Timestamp {
-        let deadline = self.connection.session().map(Session::delivery_deadline).unwrap_or_default();
+        let deadline = self.connection.session().map_or_default(Session::delivery_deadline);
         self.now.monotonic + deadline
     }
 

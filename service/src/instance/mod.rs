@@ -85,7 +85,7 @@ use dacapo_core::{
     digest::{StableHasher, digest_of},
     invocation::{self, Kind},
     marks::Mark,
-    sizes::SizesTold,
+    sizes::RecordedSizes,
     trace::{How, What},
     underway::{self, Doing},
     wire::{Events, FromBus, Notice, ToBus},
@@ -169,7 +169,7 @@ pub(crate) struct AnyInstance {
     queues: Queues,
     rebuild: Rebuild,
     reconcile: Reconcile,
-    reported_sizes: SizesTold<4>,
+    reported_sizes: RecordedSizes<4>,
 }
 
 impl AnyInstance {
@@ -216,7 +216,7 @@ impl AnyInstance {
             queues: Queues::default(),
             rebuild: Rebuild::default(),
             reconcile: Reconcile::default(),
-            reported_sizes: SizesTold::default(),
+            reported_sizes: RecordedSizes::default(),
         }
     }
 

@@ -260,7 +260,7 @@ impl AnyInstance {
         let deadline = self.now.monotonic + self.config.request_deadline;
         let (awaited_heads, needed_keys) = (Vec::new(), BTreeSet::new());
         let own_trace = self.requests.next_trace.take_if(|(traced_id, _)| *traced_id == id);
-        let trace = own_trace.map(|(_, trace)| trace).unwrap_or_default();
+        let trace = own_trace.map_or_default(|(_, trace)| trace);
         self.requests.open.insert(
             id,
             OpenRequest {

@@ -54,7 +54,7 @@ impl Declarations {
     /// Returns what the declarations' functions have read so far. Only scripts can report that.
     #[doc(hidden)]
     pub fn reading(&self, calls_of_mocks: &[Called]) -> Reading {
-        self.audit.as_ref().map(|audit| audit(calls_of_mocks)).unwrap_or_default()
+        self.audit.as_ref().map_or_default(|audit| audit(calls_of_mocks))
     }
 }
 

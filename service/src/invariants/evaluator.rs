@@ -26,7 +26,7 @@ use serde_json::Value;
 
 use super::{
     AnsweredRequest, Cause, Declaration, Declarations, Entry, LiveStates, NotJudged, Objection, Observed, OpenCall,
-    RecordedRequest, Rule, RuleVerdict, Ruling, Skip,
+    RecordedRequest, Rule, RuleOutcome, RuleVerdict, Skip,
     declaration::Logic,
     rules::{History, RuleRunner},
     state::Live,
@@ -149,7 +149,7 @@ pub struct Evaluator {
     history: Option<History>,
     /// The announced records of requests whose positions are not reached yet, in order.
     announced: VecDeque<RecordedRequest>,
-    rulings: Vec<Ruling>,
+    rulings: Vec<RuleOutcome>,
 }
 
 impl Evaluator {
@@ -185,7 +185,7 @@ impl Evaluator {
     }
 
     /// Judges a request by the rules of its route. Each must hold for one of the ways in which the request may have gone.
-    pub fn judge_request(&self, memory: &mut dyn Memory, ways: &[Arc<AnsweredRequest>]) -> Vec<Ruling> {
+    pub fn judge_request(&self, memory: &mut dyn Memory, ways: &[Arc<AnsweredRequest>]) -> Vec<RuleOutcome> {
         let mut rulings = Vec::new();
         for (index, declaration) in self.declarations.list.iter().enumerate() {
             let runner = RuleRunner { index, declaration, history: self.history.as_ref() };
@@ -199,7 +199,7 @@ impl Evaluator {
     }
 
     /// Returns the rules' verdicts on the events so far, and on the requests that begin with those events.
-    pub fn take_rulings(&mut self) -> Vec<Ruling> {
+    pub fn take_rulings(&mut self) -> Vec<RuleOutcome> {
         std::mem::take(&mut self.rulings)
     }
 
@@ -253,7 +253,7 @@ impl Evaluator {
             let turn = Turn { index, declaration, event: formed.as_ref().copied().unwrap_or(&stored), is_spared };
             let runner = RuleRunner { index, declaration, history: self.history.as_ref() };
             let judge = |rule| turn.run_rule(memory, &runner, rule, formed.as_ref().err(), time);
-            let mut rulings: Vec<Ruling> = rules.into_iter().map(judge).collect();
+            let mut rulings: Vec<RuleOutcome> = rules.into_iter().map(judge).collect();
 
             let first_new = notices.len();
             if is_folded {
@@ -312,7 +312,7 @@ impl Evaluator {
     /// Calls `settle`, and writes the live states into their entries. Returns the mistakes of both steps.
     pub fn put_away(&mut self, memory: &mut dyn Memory) -> Vec<Notice> {
         let mut mistakes = self.settle(memory);
-        for ((declaration, id), live) in memory.live_states().map(std::mem::take).unwrap_or_default().0 {
+        for ((declaration, id), live) in memory.live_states().map_or_default(std::mem::take).0 {
             let entry = memory.entry(declaration, &id);
             match (*live).to_json() {
                 Ok(state) => entry.state = state,
@@ -361,7 +361,7 @@ impl Turn<'_, '_> {
         rule: usize,
         failure_of_form: Option<&Objection>,
         time: Option<WallTime>,
-    ) -> Ruling {
+    ) -> RuleOutcome {
         let without_run = |verdict| runner.outcome(rule, self.event.key.to_string(), verdict);
         if self.is_spared {
             return without_run(RuleVerdict::Skipped(Skip::Forgotten));

@@ -57,7 +57,7 @@ pub use self::{
     evaluator::{Evaluator, InMemory, Memory, Notice, happened},
     outline::Outline,
     reading::{Fields, Reading, SharedVariable},
-    rules::{AnsweredRequest, RecordedRequest, RoutePattern, Rule, RuleTally, RuleVerdict, Ruling, Skip, Window},
+    rules::{AnsweredRequest, RecordedRequest, RoutePattern, Rule, RuleOutcome, RuleTally, RuleVerdict, Skip, Window},
     state::LiveStates,
     workflow::Steps,
 };

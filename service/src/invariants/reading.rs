@@ -142,7 +142,7 @@ impl Reading {
                 near.push((distance, name));
             }
         }
-        near.into_iter().min().map(|(_, name)| format!(" (the nearest is {name})")).unwrap_or_default()
+        near.into_iter().min().map_or_default(|(_, name)| format!(" (the nearest is {name})"))
     }
 
     /// Returns the variables that their writer has changed, unless their reader uses its copy as a counter of its own.

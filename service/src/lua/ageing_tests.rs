@@ -169,7 +169,7 @@ fn a_backlog_costs_the_same_whatever_the_past_and_grows_with_its_length() {
             let mut rig = Rig::new(script(fold, seen, false), "Noted", past + backlog);
             rig.deliver(past + backlog);
             let (read, folds) = (rig.read, rig.folds());
-            for version in past + 1..=past + backlog - super::STEPS_MAX as u64 {
+            for version in past + 1..=past + backlog - super::state::STEPS_MAX as u64 {
                 assert!(rig.deliver(version).is_number());
             }
             let (read, folds) = ((rig.read - read) as u64, rig.folds() - folds);
@@ -255,7 +255,7 @@ fn a_state_in_sqlite_is_the_same_as_in_memory_and_only_a_part_is_held() {
         (gathered.keys("by/2?0*"), gathered.keys("*").into_iter().map(row).collect::<Vec<_>>())
     };
     let rows = |service: &LuaService| service.gathered().tables.rows_in_memory();
-    assert!(content(&in_file) == content(&in_memory));
+    assert_eq!(content(&in_file), content(&in_memory));
     assert!(rows(&in_file) <= ROWS_IN_MEMORY_MAX && rows(&in_memory) > 2 * ROWS_IN_MEMORY_MAX);
     drop(in_file);
     let restarted = open();

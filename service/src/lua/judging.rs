@@ -15,7 +15,6 @@ use super::{
 };
 
 /// Why a judging function has not accepted something.
-#[doc(hidden)]
 #[derive(Debug, thiserror::Error)]
 #[error("{sentence}")]
 #[non_exhaustive]

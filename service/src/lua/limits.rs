@@ -9,7 +9,7 @@ use dacapo_core::hooks::Clock;
 #[derive(Clone)]
 pub struct LuaLimits {
     /// Instructions of the interpreter in one call of a handler: some tenths of a second of a core, far below the
-    /// deadline of a delivery. Counted in steps of [`INSTRUCTIONS_STEP`].
+    /// deadline of a delivery. Counted in steps of `INSTRUCTIONS_STEP`.
     pub instructions: u64,
     /// Bytes of one instance's Lua interpreter, including its modules. What the state store holds does not count.
     pub memory_bytes: usize,
@@ -23,7 +23,7 @@ pub struct LuaLimits {
 }
 
 /// The number of instructions after which the interpreter is interrupted to count them.
-pub const INSTRUCTIONS_STEP: u32 = 1_000;
+pub(crate) const INSTRUCTIONS_STEP: u32 = 1_000;
 
 impl Default for LuaLimits {
     fn default() -> Self {

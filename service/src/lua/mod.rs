@@ -71,20 +71,16 @@ mod vm;
 mod watch;
 mod workload;
 
-pub use api::LATER;
-#[doc(hidden)]
 pub use declared::AuditedFunction;
-#[doc(hidden)]
 pub use judging::Objection;
-pub use limits::{INSTRUCTIONS_STEP, LuaLimits};
+pub use limits::LuaLimits;
 pub use machine::LuaMachine;
 pub use old::Meaning;
-#[doc(hidden)]
 pub use registered::DeclaredActions;
 pub use script::{Script, ScriptError};
 pub use sent_from::SentFrom;
 pub use service::{LuaService, LuaSettings};
-pub use state::{LuaState, STEPS_MAX};
+pub use state::LuaState;
 pub use store::{Change, Live, Opened, Snapshot, StateAt, StateStore, StoreError};
 pub use watch::LuaWatch;
 pub use workload::{Asked, LuaWorkload};

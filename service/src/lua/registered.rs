@@ -21,7 +21,6 @@ pub(super) struct Handler {
 }
 
 /// The table of `bus:actions`, as plain data.
-#[doc(hidden)]
 #[derive(Debug)]
 pub struct DeclaredActions {
     pub service: Option<String>,

@@ -142,7 +142,6 @@ impl LuaService {
     }
 
     /// Opens a state store, and continues from it. Of a state in SQLite, only a part is held in memory.
-    #[doc(hidden)]
     pub fn kept_at(self, at: &StateAt, instance: &str, tls_ca: Option<&Path>) -> Result<Self, StoreError> {
         let StateAt::Sqlite(path) = at else {
             return Ok(match at.open_trusting(self.name.as_str(), instance, self.code(), tls_ca)? {
@@ -158,7 +157,6 @@ impl LuaService {
     }
 
     /// Returns a cell that is set if the instance has ended because its state store could not be read.
-    #[doc(hidden)]
     pub fn read_failure(&self) -> ReadFailure {
         Arc::clone(&self.read_failure)
     }
@@ -229,7 +227,7 @@ impl LuaService {
     /// Returns the correlation of a request's events, for `sent_from`. It is empty unless `compares` is set.
     pub(super) fn cause_of(&self, request: &Request) -> String {
         let identity = self.settings.compares.then(|| RequestIdentity::of(&self.name, request)).flatten();
-        identity.map(|identity| identity.correlation.to_string()).unwrap_or_default()
+        identity.map_or_default(|identity| identity.correlation.to_string())
     }
 
     /// Reports a call that has failed, and the event that it handled. Other interrupts are ignored.
@@ -577,7 +575,7 @@ impl Service for LuaService {
 
     fn response_headers(&self, outside: &ServiceName) -> Vec<String> {
         let options = self.vm.registered.outside_options.get(outside);
-        options.map(|options| options.header_names.response_headers.clone()).unwrap_or_default()
+        options.map_or_default(|options| options.header_names.response_headers.clone())
     }
 
     fn hears_of(&self, event_type: &EventType) -> bool {

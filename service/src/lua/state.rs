@@ -21,7 +21,7 @@ use super::{
 };
 
 /// How many undo steps are kept. The fold is ahead of a listener by the key's open deliveries, which are rarely more than a few.
-pub const STEPS_MAX: usize = 64;
+pub(crate) const STEPS_MAX: usize = 64;
 
 /// One step of a fold: the event, and the value before it.
 #[derive(Debug, Clone)]

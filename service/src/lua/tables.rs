@@ -70,7 +70,7 @@ impl Tables {
 
     /// Returns the names that have a value and begin with `prefix`.
     pub(super) fn names(&self, prefix: &str) -> BTreeSet<String> {
-        let mut names = self.fallback().map(|saved| saved.names(prefix)).unwrap_or_default();
+        let mut names = self.fallback().map_or_default(|saved| saved.names(prefix));
         let from_prefix = self.values.range::<str, _>((Bound::Included(prefix), Bound::Unbounded));
         for (name, value) in from_prefix.take_while(|(name, _)| name.starts_with(prefix)) {
             if value.is_some() {

@@ -137,7 +137,7 @@ impl JsonError {
         let Self { mut path, reason } = self;
         path.reverse();
         if path.len() > DEPTH_MAX {
-            return format!("the field {}… {reason}", path.first().map(String::as_str).unwrap_or_default());
+            return format!("the field {}… {reason}", path.first().map_or_default(String::as_str));
         }
         if path.is_empty() { format!("the value {reason}") } else { format!("the field {} {reason}", path.join(".")) }
     }

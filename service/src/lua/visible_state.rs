@@ -162,7 +162,7 @@ impl LuaService {
         visible.overlay = before;
         for event in later {
             let outcome = self.rebuild(&event, &mut |asked| Ok(self.gathered_value(&visible, asked)));
-            let writes = outcome.map(|outcome| outcome.run.writes).unwrap_or_default();
+            let writes = outcome.map_or_default(|outcome| outcome.run.writes);
             for (key, written) in writes {
                 if let Some(value) = visible.overlay.get_mut(&key) {
                     *value = written.value;

@@ -101,7 +101,6 @@ impl LuaWorkload {
     }
 
     /// Loads the workload of programs on a bus. Clients may bring the operations.
-    #[doc(hidden)]
     pub fn on_bus(script: &Script, settings: &LuaSettings) -> Result<Self, ScriptError> {
         let workload = Self::new(script, settings)?.check_no_service()?;
         if workload.has_failing() {
@@ -140,7 +139,6 @@ impl LuaWorkload {
     }
 
     /// Loads a workload of programs whose clients bring the operations, so that it may have only faults and invariants.
-    #[doc(hidden)]
     pub fn beside_clients(script: &Script, settings: &LuaSettings) -> Result<Self, ScriptError> {
         let workload = Self::new(script, settings)?;
         let registered = &workload.vm.registered;
@@ -175,7 +173,6 @@ impl LuaWorkload {
     }
 
     /// Returns a copy with variables of its own, for an invariant or a mock. It generates no requests.
-    #[doc(hidden)]
     #[must_use]
     pub fn for_one_run(&self) -> Self {
         let Self { script, settings, facts, .. } = self;
@@ -236,7 +233,6 @@ impl LuaWorkload {
     }
 
     /// Whether it has a function for this external service. Otherwise a program of that name is the mock.
-    #[doc(hidden)]
     pub fn serves(&self, outside: &ServiceName) -> bool {
         matches!(self.vm.registered.outsides.get(outside), Some(Some(_)))
     }
@@ -247,7 +243,6 @@ impl LuaWorkload {
     }
 
     /// [Serves](Self::serve) a request, and adds the headers that the function returns after status and body.
-    #[doc(hidden)]
     pub fn respond(&self, outside: &ServiceName, request: &CallRequest) -> MockResponse {
         let Some(Some(handler)) = self.vm.registered.outsides.get(outside) else { return Served::Not.into() };
         let mut argument = serde_json::json!(request);
@@ -262,7 +257,7 @@ impl LuaWorkload {
             let body = returned.front().map(|body| value::of_lua(self.vm.lua(), body)).transpose();
             let body = body.map_err(|error| format!("{}: {}", handler.line, message_of(&error)))?;
             let text = |body: Value| body.as_str().map_or_else(|| body.to_string(), str::to_owned);
-            let mut response = MockResponse::from(Served::Answered(status as u16, body.map(text).unwrap_or_default()));
+            let mut response = MockResponse::from(Served::Answered(status as u16, body.map_or_default(text)));
             // Any other third value is ignored, such as the count that `gsub` returns after its text.
             if let Some(Ok(Value::Object(headers))) = returned.get(1).map(|it| value::of_lua(self.vm.lua(), it)) {
                 for (name, value) in headers {
@@ -297,19 +292,18 @@ impl LuaWorkload {
     }
 
     /// Calls the `bus:at_the_end` with this name on lists of observations. Its objection is a violation, or a mistake in it.
-    #[doc(hidden)]
     pub fn ask_at_the_end(&self, name: &str, lists: &[&[Value]], time: WallTime) -> Result<(), Objection> {
         let Some(handler) = self.vm.registered.endings.get(name) else { return Ok(()) };
         check(&self.vm, handler, time, |lua| lists.iter().map(|list| value::to_lua(lua, &Value::from(*list))).collect())
     }
 
     /// Describes an event in the words of the script (`bus:words`).
-    pub fn tell(&self, event: &Event) -> Option<String> {
+    pub fn event_words(&self, event: &Event) -> Option<String> {
         self.text_from(self.vm.registered.event_words.as_ref()?, &[Self::shown(event)?])
     }
 
     /// Describes the state that these events give their key, in the words of the script (`bus:state_words`).
-    pub fn tell_state(&self, key: &Key, events: &[&Event]) -> Option<String> {
+    pub fn state_words(&self, key: &Key, events: &[&Event]) -> Option<String> {
         let events = events.iter().filter_map(|event| Self::shown(event)).collect();
         self.text_from(self.vm.registered.state_words.as_ref()?, &[key.as_str().into(), events])
     }
@@ -356,26 +350,22 @@ impl LuaWorkload {
     }
 
     /// The table that it has passed to `bus:actions`.
-    #[doc(hidden)]
     pub fn actions(&self) -> Option<&DeclaredActions> {
         self.vm.registered.actions.as_ref()
     }
 
     /// The path of each action.
-    #[doc(hidden)]
     pub fn action_paths(&self) -> Vec<String> {
         let list = self.actions().into_iter().flat_map(|actions| &actions.list);
         list.filter_map(|action| action["path"].as_str().map(str::to_owned)).collect()
     }
 
     /// The name of the call that supplies its requests, for error messages.
-    #[doc(hidden)]
     pub fn source_of_requests(&self) -> &'static str {
         if self.vm.registered.workload.is_some() { "bus:workload" } else { "bus:actions" }
     }
 
     /// Generates a body for the action with this index, from 0; null if it has none. `bus:int` favours the `earlier` integers.
-    #[doc(hidden)]
     pub fn body_of_action(&self, index: usize, seed: u64, earlier: &[i64]) -> Result<Value, String> {
         let Some(actions) = self.actions() else { return Ok(Value::Null) };
         let body = self.call_seeded(&actions.bodies, seed, earlier, |lua| (index + 1).into_lua_multi(lua))?;
@@ -388,7 +378,6 @@ impl LuaWorkload {
     }
 
     /// Returns the final reads, each with the `id`s of those items of `asked` that are listed in its `after`.
-    #[doc(hidden)]
     pub fn inspect_after(&self, asked: &Value) -> Result<Vec<(Asked, Vec<u64>)>, String> {
         let Some(handler) = &self.vm.registered.inspect else { return Ok(Vec::new()) };
         let requests = self.requests(handler, 0, |lua| value::to_lua(lua, asked)?.into_lua_multi(lua))?;
@@ -409,14 +398,12 @@ impl LuaWorkload {
     }
 
     /// Whether the function of `bus:at_the_end` with this name has a parameter for the responses.
-    #[doc(hidden)]
     pub fn takes_responses(&self, name: &str) -> bool {
         // On a bus, its parameters are the events and then the responses.
         self.has_parameter(name, 2)
     }
 
     /// Whether the function of `bus:at_the_end` with this name has a parameter for the calls of mocks.
-    #[doc(hidden)]
     pub fn takes_mocks(&self, name: &str) -> bool {
         self.has_parameter(name, 3)
     }
@@ -467,15 +454,13 @@ impl LuaWorkload {
     }
 
     /// Returns the fields that an invariant or a situation reads, for each of these types. Its variables stay as they are.
-    #[doc(hidden)]
     pub fn fields_read(&self, name: &str, types: &[&str]) -> Vec<BTreeSet<String>> {
         let Self { vm, .. } = self.clone();
         let handler = vm.registered.invariants.get(name).or_else(|| vm.registered.situations.get(name));
-        handler.map(|handler| fields_read(&vm, handler, types)).unwrap_or_default()
+        handler.map_or_default(|handler| fields_read(&vm, handler, types))
     }
 
     /// Whether the lines of an invariant or a situation have this word in quotation marks.
-    #[doc(hidden)]
     pub fn quotes(&self, name: &str, word: &str) -> bool {
         let registered = &self.vm.registered;
         let Some(handler) = registered.invariants.get(name).or_else(|| registered.situations.get(name)) else {
@@ -491,7 +476,6 @@ impl LuaWorkload {
     }
 
     /// Like [`judge`](Self::judge), but distinguishes a mistake in the function from a violation.
-    #[doc(hidden)]
     pub fn ask(&self, name: &str, seen: &Value, time: WallTime) -> Result<(), Objection> {
         let Some(handler) = self.vm.registered.invariants.get(name) else { return Ok(()) };
         check(&self.vm, handler, time, |lua| value::to_lua(lua, seen)?.into_lua_multi(lua))

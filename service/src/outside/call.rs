@@ -254,7 +254,7 @@ impl Call {
             ));
         }
         headers.iter().try_for_each(|(name, value)| parse_header(name, value).map(drop))?;
-        if HeaderValue::from_str(idempotency_key).is_err() {
+        if HeaderValue::from_bytes(idempotency_key.as_bytes()).is_err() {
             return Err("its idempotency key has a control character; remove it".to_owned());
         }
         if self.timeout_ms == 0 || self.timeout_ms.max(self.deadline_ms) > WAIT_MS_MAX {
@@ -378,7 +378,8 @@ pub(super) fn parse_header(name: &str, value: &str) -> Result<(HeaderName, Heade
     if RESERVED_HEADERS.contains(&name.as_str()) {
         return Err(format!("the header {name} is set when the call is made; leave it out"));
     }
-    let value = value.parse().map_err(|_| format!("the header {name} has a control character; remove it"))?;
+    let value = HeaderValue::from_bytes(value.as_bytes())
+        .map_err(|_| format!("the header {name} has a control character; remove it"))?;
     Ok((name, value))
 }
 
@@ -399,6 +400,12 @@ mod tests {
         let call = Call::get("mail", "/to").query("a&b", "c=d #").segment("../é?x").form([("k", "1&2")]);
         assert_eq!(call.request.path, "/to/..%2F%C3%A9%3Fx?a%26b=c%3Dd%20%23");
         assert_eq!((call.request.body.as_str(), call.check()), ("k=1%262", Ok(())));
+    }
+
+    #[test]
+    fn a_header_and_an_idempotency_key_may_have_any_letters() {
+        assert_eq!(Call::post("mail", "/").header("X-Name", "Zoë").idempotency_key("für-Zoë").check(), Ok(()));
+        assert_eq!(parse_header("X-Name", "Zoë").unwrap().1.as_bytes(), "Zoë".as_bytes());
     }
 
     #[test]

@@ -33,7 +33,7 @@ use dacapo_core::{
 
 use self::{leaving::Leaving, notes::NotedAttempt};
 use super::{
-    Body, HeaderNames, Heard, Reply, Transport,
+    Body, HeaderNames, Reply, Transport, TransportEvent,
     broken::BrokenResponses,
     bus_clock::{BusClock, lacks_bus_time},
     call::{Outcome, RequestedCall, request_type},
@@ -238,26 +238,30 @@ impl<T: Transport> Courier<T> {
     fn poll_transport(&mut self, now: Now) {
         while let Some(heard) = self.transport.poll(now) {
             match heard {
-                Heard::Record(what) => self.records.insert(0, what),
-                Heard::Ended(attempt, Ok(Reply { status, body, retry_after })) => {
+                TransportEvent::Record(what) => self.records.insert(0, what),
+                TransportEvent::Ended(attempt, Ok(Reply { status, body, retry_after })) => {
                     self.record_status(attempt, (status, retry_after));
                     self.on_ended(now, attempt, Body::Text(body), SendStatus::MaybeSent);
                 }
-                Heard::Ended(attempt, Err(why)) => {
+                TransportEvent::Ended(attempt, Err(why)) => {
                     self.on_ended(now, attempt, Body::Missing(why), SendStatus::MaybeSent);
                 }
-                Heard::Unsent(attempt, why) => self.on_ended(now, attempt, Body::Missing(why), SendStatus::NotSent),
-                Heard::NoHeaders(attempt) => {
+                TransportEvent::Unsent(attempt, why) => {
+                    self.on_ended(now, attempt, Body::Missing(why), SendStatus::NotSent);
+                }
+                TransportEvent::NoHeaders(attempt) => {
                     let why = "the function for its headers failed".to_owned();
                     self.on_ended(now, attempt, Body::Missing(why), SendStatus::LacksHeaders);
                 }
-                Heard::Headers(attempt, headers) => {
+                TransportEvent::Headers(attempt, headers) => {
                     if let Some(open) = self.open.values_mut().find(|open| open.attempt == Some(attempt)) {
                         open.headers = headers;
                     }
                 }
-                Heard::Status(attempt, status, retry_after) => self.record_status(attempt, (status, retry_after)),
-                Heard::Body(attempt, body) => self.on_ended(now, attempt, body, SendStatus::MaybeSent),
+                TransportEvent::Status(attempt, status, retry_after) => {
+                    self.record_status(attempt, (status, retry_after));
+                }
+                TransportEvent::Body(attempt, body) => self.on_ended(now, attempt, body, SendStatus::MaybeSent),
             }
         }
         let late = self.open.values().filter(|open| open.due <= now.monotonic);

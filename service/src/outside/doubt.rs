@@ -36,7 +36,7 @@ const CALLS_MAX: usize = 16_384;
 const AFTER_RESTORE: Duration = Duration::from_secs(600);
 
 /// Many providers remember an idempotency key for this long. Until then, a backlog or a customer may ask for a lost call again.
-const KEY_LIFETIME: Duration = Duration::from_secs(86_400);
+const KEY_LIFETIME: Duration = Duration::from_hours(24);
 
 /// A 409 or 422 is final once this many attempts have got it, which takes 12 to 26 s.
 const CONFLICTS_MAX: u32 = 8;

@@ -21,7 +21,7 @@ use hyper::{
 use tokio::{sync::Notify, time::timeout};
 
 use super::{
-    Attempt, BODY_BYTES_MAX, Body, Heard, Transport, body,
+    Attempt, BODY_BYTES_MAX, Body, Transport, TransportEvent, body,
     call::parse_header,
     header_file::{HeaderFile, Headers},
 };
@@ -138,7 +138,7 @@ struct Shared {
     headers: HeaderMap,
     sources: Vec<HeaderSource>,
     /// What the attempts have reported, until the courier polls it.
-    reports: Mutex<VecDeque<Heard>>,
+    reports: Mutex<VecDeque<TransportEvent>>,
     wake: Arc<Notify>,
 }
 
@@ -170,7 +170,7 @@ impl OverHttp {
 }
 
 impl Shared {
-    fn report(&self, heard: Heard) {
+    fn report(&self, heard: TransportEvent) {
         self.reports.lock().unwrap_or_else(PoisonError::into_inner).push_back(heard);
         self.wake.notify_one();
     }
@@ -186,7 +186,11 @@ impl Shared {
     }
 
     /// Makes one attempt. Reports the status as soon as it arrives, and returns how the attempt has ended.
-    async fn run_attempt(&self, now: Now, Attempt { id, event, request, timeout, header_names, .. }: Attempt) -> Heard {
+    async fn run_attempt(
+        &self,
+        now: Now,
+        Attempt { id, event, request, timeout, header_names, .. }: Attempt,
+    ) -> TransportEvent {
         // Times out a little before the courier does, so that a hanging header function or response head is reported as such.
         let timeout = timeout.saturating_sub(timeout / 50);
         let headers = tokio::time::timeout(timeout, self.current_headers(&event)).await;
@@ -194,11 +198,11 @@ impl Shared {
         // The outer error is that of the header function. The inner one means that the request is invalid.
         let ask = match headers.map(|headers| self.to_http(request, headers, header_names.key_header())) {
             Ok(Ok(ask)) => ask,
-            Ok(Err(why)) => return Heard::Unsent(id, why),
+            Ok(Err(why)) => return TransportEvent::Unsent(id, why),
             Err(why) => {
                 // The error may contain a secret, so it stays out of the log of the bus.
                 tracing::error!("the function for the headers of a call failed: {why}");
-                return Heard::NoHeaders(id);
+                return TransportEvent::NoHeaders(id);
             }
         };
         let answer = match self.http.send(&ask, timeout).await {
@@ -207,20 +211,27 @@ impl Shared {
                 // Only the cause is used: the advice after the semicolon is about buses.
                 let why: String = failure.why.split("; ").take(1).collect();
                 let Some(status) = failure.status else {
-                    return if failure.may_have_arrived { Heard::Ended(id, Err(why)) } else { Heard::Unsent(id, why) };
+                    return if failure.may_have_arrived {
+                        TransportEvent::Ended(id, Err(why))
+                    } else {
+                        TransportEvent::Unsent(id, why)
+                    };
                 };
                 // A status has arrived, though the rest of the head is broken. So there is no `Retry-After`.
-                self.report(Heard::Status(id, status, Duration::ZERO));
-                return Heard::Body(id, Body::Missing(format!("the head of the answer cannot be read: {why}")));
+                self.report(TransportEvent::Status(id, status, Duration::ZERO));
+                return TransportEvent::Body(
+                    id,
+                    Body::Missing(format!("the head of the answer cannot be read: {why}")),
+                );
             }
         };
         let headers = answer.response.headers();
         let stored_headers = header_names.kept(headers.iter().map(|(name, value)| (name.as_str(), value.as_bytes())));
         if !stored_headers.is_empty() {
-            self.report(Heard::Headers(id, stored_headers));
+            self.report(TransportEvent::Headers(id, stored_headers));
         }
-        self.report(Heard::Status(id, answer.response.status().as_u16(), retry_after(headers, now)));
-        Heard::Body(id, self.read_body(answer).await)
+        self.report(TransportEvent::Status(id, answer.response.status().as_u16(), retry_after(headers, now)));
+        TransportEvent::Body(id, self.read_body(answer).await)
     }
 
     async fn read_body(&self, mut answer: Streaming) -> Body {
@@ -249,7 +260,8 @@ impl Shared {
         let agent = HeaderValue::try_from(format!("dacapo/{}", dacapo_core::RELEASE));
         headers.entry(USER_AGENT).or_insert(agent.expect("a version is ASCII"));
         let key_header: HeaderName = key_header.parse().map_err(|_| "invalid header for the idempotency key")?;
-        headers.insert(key_header, request.idempotency_key.parse().map_err(|_| "invalid idempotency key")?);
+        let key = HeaderValue::from_bytes(request.idempotency_key.as_bytes());
+        headers.insert(key_header, key.map_err(|_| "invalid idempotency key")?);
         // Some servers demand the length of an empty body, too.
         if matches!(request.method.as_str(), "POST" | "PUT" | "PATCH") {
             headers.insert(CONTENT_LENGTH, request.body.len().into());
@@ -288,7 +300,7 @@ impl Transport for OverHttp {
         });
     }
 
-    fn poll(&mut self, _: Now) -> Option<Heard> {
+    fn poll(&mut self, _: Now) -> Option<TransportEvent> {
         self.0.reports.lock().unwrap_or_else(PoisonError::into_inner).pop_front()
     }
 }

@@ -52,16 +52,20 @@ mod used_keys;
 
 pub use dacapo_core::call::CallRequest;
 
-#[doc(hidden)]
-pub use self::header_names::{HeaderNames, MockResponse, key_header_of};
 #[cfg(feature = "net")]
 pub use self::http::Address;
 #[cfg(feature = "net")]
 pub(crate) use self::http::OverHttp;
+#[doc(hidden)]
+pub use self::{
+    call::Effect,
+    courier::{BusTooOld, Courier, courier_name},
+    flow::Flow,
+    header_names::{HeaderNames, MockResponse, key_header_of},
+    transport::{Attempt, Body, Reply, Transport, TransportEvent},
+};
 pub(crate) use self::{call::RequestedCall, header_names::KEY_HEADER};
 pub use self::{
-    call::{BODY_BYTES_MAX, Call, Effect, Outcome},
-    courier::{BusTooOld, Courier, OutsideError, courier_name},
-    flow::Flow,
-    transport::{Attempt, Body, Heard, Reply, Transport},
+    call::{BODY_BYTES_MAX, Call, Outcome},
+    courier::OutsideError,
 };

@@ -10,7 +10,7 @@ use dacapo_core::{
     wire::{Deliver, FromBus, Notice, ToBus, Token, Welcome},
 };
 
-use super::{Attempt, Call, Courier, Effect, Heard, Outcome, Reply, Transport, doubt::Doubts, pace::Pace};
+use super::{Attempt, Call, Courier, Effect, Outcome, Reply, Transport, TransportEvent, doubt::Doubts, pace::Pace};
 use crate::{Input, InstanceConfig, Machine as _, Output};
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -22,21 +22,21 @@ struct Scripted {
     endings: Vec<Ending>,
 }
 
-type Ending = fn(u64) -> Heard;
+type Ending = fn(u64) -> TransportEvent;
 
 impl Transport for Scripted {
     fn send(&mut self, _: Now, attempt: Attempt) {
         self.attempt = Some(attempt.id);
     }
 
-    fn poll(&mut self, _: Now) -> Option<Heard> {
+    fn poll(&mut self, _: Now) -> Option<TransportEvent> {
         let id = self.attempt.take()?;
         Some(if self.endings.is_empty() { status::<503>(id) } else { self.endings.remove(0)(id) })
     }
 }
 
-fn status<const STATUS: u16>(id: u64) -> Heard {
-    Heard::Ended(id, Ok(Reply { status: STATUS, body: String::new(), retry_after: 2 * SECOND }))
+fn status<const STATUS: u16>(id: u64) -> TransportEvent {
+    TransportEvent::Ended(id, Ok(Reply { status: STATUS, body: String::new(), retry_after: 2 * SECOND }))
 }
 
 struct Rig {
@@ -142,9 +142,9 @@ fn error_of(frame: Option<ToBus>) -> String {
 #[test]
 fn a_refusal_stays_certain_after_an_attempt_that_was_not_sent() {
     let cases: [(Ending, Effect); 3] = [
-        (|id| Heard::Unsent(id, "connection refused".to_owned()), Effect::Refused),
-        (Heard::NoHeaders, Effect::Refused),
-        (|id| Heard::Ended(id, Err("connection reset".to_owned())), Effect::Unknown),
+        (|id| TransportEvent::Unsent(id, "connection refused".to_owned()), Effect::Refused),
+        (TransportEvent::NoHeaders, Effect::Refused),
+        (|id| TransportEvent::Ended(id, Err("connection reset".to_owned())), Effect::Unknown),
     ];
     for (first, effect) in cases {
         let mut rig = Rig::scripted(call(), vec![first, status::<400>]);
@@ -190,7 +190,7 @@ fn a_call_that_was_held_beyond_its_deadline_is_still_retried() {
 #[test]
 fn only_a_stated_deadline_is_used_up_by_attempts_that_cannot_have_acted() {
     const DAY_US: u64 = 86_400_000_000;
-    let refused: Ending = |id| Heard::Unsent(id, "connection refused".to_owned());
+    let refused: Ending = |id| TransportEvent::Unsent(id, "connection refused".to_owned());
     let is_repeated_after = |call: Call, ending: Ending, days: u64| {
         let mut rig = Rig::scripted(call, vec![ending]);
         rig.courier = rig.courier.with_key_lifetime(Some(Duration::MAX));
@@ -272,7 +272,7 @@ fn what_the_bus_adds_to_a_deadline_counts_at_a_courier_that_knows_the_call() {
 #[test]
 fn a_call_that_waits_for_its_turn_is_given_back_as_untried_unless_an_attempt_may_have_acted() {
     let endings: [(Ending, bool); 2] =
-        [(|id| Heard::Unsent(id, "connection refused".to_owned()), true), (status::<503>, false)];
+        [(|id| TransportEvent::Unsent(id, "connection refused".to_owned()), true), (status::<503>, false)];
     for (first, is_untried) in endings {
         let mut rig = Rig::scripted(call(), vec![first]);
         rig.courier = rig.courier.with_pace(Pace::new(Some(0.1), None).expect("is valid"));

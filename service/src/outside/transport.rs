@@ -11,7 +11,7 @@ pub trait Transport: Clone + Send + 'static {
     /// Begins an attempt.
     fn send(&mut self, now: Now, attempt: Attempt);
     /// Returns the next report that is ready by `now`.
-    fn poll(&mut self, now: Now) -> Option<Heard>;
+    fn poll(&mut self, now: Now) -> Option<TransportEvent>;
     /// When something happens next, if that is known.
     fn due(&self) -> Option<Timestamp> {
         None
@@ -48,7 +48,7 @@ pub struct Attempt {
 /// What a [`Transport`] reports about its attempts.
 #[derive(Debug, Clone)]
 #[non_exhaustive]
-pub enum Heard {
+pub enum TransportEvent {
     /// The attempt with this id has ended with a response, or with the reason why there is none.
     Ended(u64, Result<Reply, String>),
     /// The attempt with this id has its status, and the pause that `Retry-After` asks for. The status counts, whatever

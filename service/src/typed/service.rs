@@ -468,7 +468,7 @@ impl<E: Entities, C: Clone + Send + Sync + 'static> Service for Typed<E, C> {
     }
 
     fn response_headers(&self, outside: &ServiceName) -> Vec<String> {
-        self.header_names.get(outside).map(|names| names.response_headers.clone()).unwrap_or_default()
+        self.header_names.get(outside).map_or_default(|names| names.response_headers.clone())
     }
 
     fn view_types(&self) -> Vec<EventType> {

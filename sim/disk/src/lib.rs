@@ -1,5 +1,7 @@
 //! Files and names on a simulated disk: what processes see, and what remains after a power cut.
 //!
+//! This crate is internal to Dacapo. Its items change in any release.
+//!
 //! | module | content |
 //! |---|---|
 //! | [`content`] | the bytes of a file |

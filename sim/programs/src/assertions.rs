@@ -7,7 +7,7 @@ use dacapo_core::{
     digest::digest_of,
     trace::{Assertion, Evaluation},
 };
-use dacapo_harness::intern;
+use dacapo_harness::basics::intern::intern;
 use dacapo_picture::words::clipped;
 pub(crate) use dacapo_preload::output::ASSERTIONS;
 use dacapo_properties::{Judged, Violation};

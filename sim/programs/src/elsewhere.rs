@@ -125,7 +125,7 @@ pub(crate) mod file {
 }
 
 pub(crate) mod hold {
-    use dacapo_harness::{Runner, simulation::SetupError};
+    use dacapo_harness::{Runner, entry::simulation::SetupError};
 
     /// No run can hold.
     #[doc(hidden)]

@@ -24,9 +24,11 @@ use dacapo_core::{
 };
 use dacapo_harness::{
     Plan, RunOptions,
-    engine::phases,
-    recorder::{Keep, Recorder},
-    verify::Calls,
+    runs::{
+        engine::phases,
+        recorder::{Keep, Recorder},
+        run::calls::Calls,
+    },
 };
 use dacapo_properties::{Judge, Moment, Scenario, of_programs::folds::Folds};
 
@@ -174,7 +176,7 @@ impl<S: Scenario> Engine<S> {
         let mut without_faults = None;
         let secrets = match request.task {
             Task::Record => masking::given_secrets(&request.system.hosts, &request.plan),
-            _ => request.plan.trial().map(|trial| trial.secrets.clone()).unwrap_or_default(),
+            _ => request.plan.trial().map_or_default(|trial| trial.secrets.clone()),
         };
         let keeps_output = matches!(&request.task, Task::Play(script) if script.is_traced());
         // Set if the run has a trunk, the part that runs share through snapshots. A trunk lacks the details of the trial.
@@ -409,7 +411,7 @@ impl Run {
         let crashing = crashing.map(|(host, (times, how))| format!("{host} has ended {times} times, and {how}"));
         // The last error is quoted, so that it does not affect which kind of failure this counts as.
         let open = self.in_flight.iter().next().map(|(id, InFlight { request, attempts, error })| {
-            let last = error.as_ref().map(|error| format!(" (the last: {error:?})")).unwrap_or_default();
+            let last = error.as_ref().map_or_default(|error| format!(" (the last: {error:?})"));
             format!("operation {id} has no answer after {attempts} attempts at {request}{last}")
         });
         let all = request.plan.operations.iter().chain(&request.inspections).map(|operation| operation.id);

@@ -1,7 +1,7 @@
 //! Removes the kinds of faults that are left out, for all hosts or for some. This is done after drawing, so other faults stay.
 
 use dacapo_core::NodeName;
-use dacapo_harness::{Family, Fault, Harm, Plan, simulation::planned};
+use dacapo_harness::{Family, Fault, Harm, Plan, plans::plan::planned};
 
 use crate::system::HostSpec;
 

@@ -48,8 +48,8 @@ mod images;
 mod left_out;
 mod observe;
 mod places;
-mod program;
-mod promise;
+pub mod program;
+pub mod promise;
 mod root;
 mod run_request;
 mod runner;
@@ -68,6 +68,7 @@ mod trials;
 mod warning;
 
 #[cfg(feature = "lua")]
+#[doc(hidden)]
 pub mod lua;
 
 // The simulator, and its placeholder on other systems. The cfg `elsewhere` lets a test compile the placeholder on Linux.
@@ -103,32 +104,44 @@ mod elsewhere;
 use elsewhere::{assertions, engine, entry, file, hold, prepared, refusals};
 
 pub use dacapo_harness::{
-    self, actions,
-    fault::Family,
-    simulation::{
-        Acceptance, Always, Answer, Attempt, CheckError, Checked, Eventually, Failure, Faults, Planned, SetupError,
-        Shape, Sometimes, Which, at, plan, seed, seeds,
+    entry::{
+        actions,
+        simulation::{
+            Always, Answer, Attempt, CheckError, Checked, Eventually, Failure, Faults, SetupError, Shape, Sometimes,
+            Which, plan, seed, seeds,
+        },
+    },
+    findings::acceptance::Acceptance,
+    plans::{
+        fault::Family,
+        plan::planned::{Planned, at},
     },
 };
-pub use dacapo_properties::{self, Operation, scenario::Draw};
+pub use dacapo_properties::{Operation, scenario::Draw};
 
 #[cfg(feature = "bus")]
 pub use self::bus::serve_mock;
 #[cfg(all(target_os = "linux", not(elsewhere)))]
+#[doc(hidden)]
 pub use self::refusals::is_refused_filter;
+/// For the command `dacapo`.
+#[doc(hidden)]
 pub use self::{
     bound::bound_entries,
+    hold::Attended,
+    images::{CARRIED_IMAGES, container_tool},
+    runner::{BUILT_IN_PROPERTIES, ProgramRunner, can_meet, draw, left_out_of, try_draw},
+    scenario::ProgramScenario,
+    trials::{ALL_TRIAL_PROPERTIES, Runs as TrialRuns, Suite},
+};
+pub use self::{
     checkers::Checker,
     compose::{Compose, ComposeError, ComposeOptions},
     error::{FileError, ForkServerError},
-    hold::Attended,
-    images::{CARRIED_IMAGES, container_tool},
     program::{Program, executable, program, try_executable},
     promise::{Promise, Seen, promise},
-    runner::{BUILT_IN_PROPERTIES, ProgramRunner, can_meet, draw, left_out_of, try_draw},
-    scenario::ProgramScenario,
     simulation::Simulation,
-    trials::{ALL_TRIAL_PROPERTIES, Runs as TrialRuns, Suite, Test},
+    trials::Test,
     warning::Warning,
 };
 

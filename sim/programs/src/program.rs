@@ -8,7 +8,7 @@ use std::{
 };
 
 use dacapo_core::{NodeName, ServiceName};
-use dacapo_harness::{Family, cast};
+use dacapo_harness::{Family, basics::cast};
 use serde::{Deserialize, Serialize};
 
 use crate::{

@@ -1,7 +1,7 @@
 //! Defines properties by closures, which observe the responses, output and messages of programs.
 
 use dacapo_core::{Event, NodeName};
-use dacapo_harness::simulation::{self, Always, Answer, Eventually, Observation};
+use dacapo_harness::entry::simulation::{self, Always, Answer, Eventually, Observation};
 
 /// An observation for the closures of a test, in the order in which things happen.
 #[derive(Debug, Clone, Copy)]

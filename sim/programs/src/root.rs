@@ -74,7 +74,7 @@ impl Root {
     /// Translates a path inside the image into a real path. Links are followed inside the image.
     pub(crate) fn resolve(&self, inside: &Path) -> PathBuf {
         let resolved = follow_links(inside, |path| fs::read_link(below(&self.folder, path)).ok());
-        resolved.map(|path| below(&self.folder, &path)).unwrap_or_default()
+        resolved.map_or_default(|path| below(&self.folder, &path))
     }
 
     /// Whether the image has a command in one of the folders of a `PATH`.

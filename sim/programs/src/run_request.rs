@@ -10,11 +10,11 @@ use dacapo_core::{
     NodeName, ServiceName,
     trace::{self, Record},
 };
-pub(crate) use dacapo_harness::campaign::properties::{
+pub(crate) use dacapo_harness::runs::judging::properties::{
     EVERYTHING_ENDS, FORMER_ROUTES_WORK, KEEPS_RUNNING, READ_MODELS_KEEP_UP, STARTS_AGAIN, STEPS_COMMIT_WHOLE,
     UPDATE_PARKS_NO_KEY,
 };
-use dacapo_harness::{Harm, Plan, engine::Branch, plan::TableRows};
+use dacapo_harness::{Harm, Plan, plans::plan::TableRows, runs::engine::Branch};
 use dacapo_properties::{Operation, of_programs::folds::Report};
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de::Error as _};
 

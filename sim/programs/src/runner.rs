@@ -3,8 +3,12 @@
 use std::{sync::Arc, time::Duration};
 
 use dacapo_harness::{
-    Family, Outcome, Plan, PlanError, Profile, RunOptions, Runner, plan::Aim, profile::Strength, simulation::planned,
-    verify::Calls,
+    Family, Outcome, Plan, PlanError, Profile, RunOptions, Runner,
+    plans::{
+        plan::{Aim, planned},
+        profile::Strength,
+    },
+    runs::run::calls::Calls,
 };
 use dacapo_properties::Scenario;
 

@@ -1,7 +1,7 @@
 //! The scenario of programs that are named at the command line: with clients, a workload, or both.
 
 use dacapo_core::{Event, Key, ServiceName};
-use dacapo_harness::{intern, outside};
+use dacapo_harness::{basics::intern::intern, runs::outside};
 use dacapo_properties::{
     Operation, Property, Scenario, ServiceSpec,
     scenario::{Draw, DrawnWorkload},
@@ -53,7 +53,7 @@ impl ProgramScenario {
     }
 
     fn list_from_workload<T>(&self, part: impl FnOnce(&dyn Scenario) -> Vec<T>) -> Vec<T> {
-        self.workload.as_deref().map(part).unwrap_or_default()
+        self.workload.as_deref().map_or_default(part)
     }
 }
 
@@ -88,12 +88,12 @@ impl Scenario for ProgramScenario {
         program::has_bus(&self.programs)
     }
 
-    fn tell(&self, event: &Event, together: &[&Event]) -> Option<String> {
-        self.workload.as_ref()?.tell(event, together)
+    fn event_words(&self, event: &Event, together: &[&Event]) -> Option<String> {
+        self.workload.as_ref()?.event_words(event, together)
     }
 
-    fn tell_state(&self, key: &Key, events: &[&Event]) -> Option<String> {
-        self.workload.as_ref()?.tell_state(key, events)
+    fn state_words(&self, key: &Key, events: &[&Event]) -> Option<String> {
+        self.workload.as_ref()?.state_words(key, events)
     }
 
     fn clients(&self) -> Vec<ServiceName> {
@@ -120,11 +120,11 @@ impl Scenario for ProgramScenario {
     }
 
     fn declarations(&self) -> Declarations {
-        self.workload.as_deref().map(Scenario::declarations).unwrap_or_default()
+        self.workload.as_deref().map_or_default(Scenario::declarations)
     }
 
     fn judges_of_responses(&self) -> Vec<Box<dyn Fn() -> Box<dyn Property> + '_>> {
-        self.workload.as_deref().map(Scenario::judges_of_responses).unwrap_or_default()
+        self.workload.as_deref().map_or_default(Scenario::judges_of_responses)
     }
 
     fn properties(&self) -> Vec<Box<dyn Property>> {

@@ -7,15 +7,23 @@ use std::{path::PathBuf, sync::Arc, time::Duration};
 
 use dacapo_core::ServiceName;
 use dacapo_harness::{
-    actions::Actions,
     Plan, Profile,
-    campaign::{extent::Extent, mix::Mix},
-    fault::Family,
-    plan::{PlanDetails, parse_date, show_date},
-    profile::Strength,
-    simulation::{
-        Acceptance, Always, Check, CheckError, Checked, Definition, Environment, Eventually, Faults, Planned, Shape,
-        Sometimes, Which, planned,
+    campaigns::{extent::Extent, mix::Mix},
+    entry::{
+        actions::Actions,
+        simulation::{
+            Always, Check, CheckError, Checked, Definition, Environment, Eventually, Faults, Shape, Sometimes, Which,
+        },
+    },
+    findings::acceptance::Acceptance,
+    plans::{
+        fault::Family,
+        plan::{
+            PlanDetails, parse_date,
+            planned::{self, Planned},
+            show_date,
+        },
+        profile::Strength,
     },
 };
 use dacapo_properties::{
@@ -66,7 +74,7 @@ pub struct Simulation {
 }
 
 impl Simulation {
-    /// Begins with programs, each made by [`program`](crate::program) or [`executable`](crate::executable).
+    /// Begins with programs, each made by [`program`](crate::program()) or [`executable`](crate::executable).
     pub fn of_programs(programs: impl IntoIterator<Item = Program>) -> Self {
         let simulation = Self {
             definition: Definition::named("programs"),
@@ -121,7 +129,7 @@ impl Simulation {
 
     /// Adds the real bus as the host `bus`, on SQLite and a simulated disk. Programs find its address in the variable
     /// `DACAPO_BUS`, and customers can ask it as the service `bus`. Its promises are judged as far as its log and its frames
-    /// show them, and a [`promise`](crate::promise) sees its [events](crate::Promise::events). Those about states are judged
+    /// show them, and a [`promise`](crate::promise()) sees its [events](crate::Promise::events). Those about states are judged
     /// for programs that report their folds, as the clients for Python and TypeScript do. A parked key is retried, and the
     /// check warns of it.
     #[cfg(feature = "bus")]

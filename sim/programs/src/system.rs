@@ -41,7 +41,7 @@ const NOT_AS_ROOT: [&str; 8] =
 const SCRATCH_FILES: [&str; 2] = ["*-shm", "hsperfdata_*"];
 
 /// The longest recovery time. No run is longer than 30 days either.
-const RECOVERY_MAX: Duration = Duration::from_secs(30 * 86_400);
+const RECOVERY_MAX: Duration = Duration::from_hours(30 * 24);
 
 /// Everything that the runs of a campaign have in common.
 #[derive(Debug, Clone, Serialize, Deserialize)]

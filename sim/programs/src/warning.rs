@@ -1,7 +1,7 @@
 //! Behaviour of programs that is probably a mistake. It fails a run only if the test demands its property.
 
 use dacapo_core::trace::{InProgram, Record, What};
-use dacapo_harness::{simulation::Always, tested::DEMANDED_WARNING};
+use dacapo_harness::{campaigns::tested::DEMANDED_WARNING, entry::simulation::Always};
 use dacapo_properties::{Property, Verdict, Violation};
 
 /// Something of which a campaign warns, with its first instance. As a property, it must not happen at all.

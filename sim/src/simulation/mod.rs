@@ -19,16 +19,25 @@ use std::{
 };
 
 use dacapo_core::{Event, Key, Limits};
-pub use dacapo_harness::simulation::{
-    Acceptance, Always, Answer, Attempt, CheckError, Checked, Eventually, Failure, Faults, Outside, Planned, Promise,
-    Seen, SetupError, Shape, Situation, Sometimes, Which, at, mark, outside, plan, promise, seed, seeds, situation,
+use dacapo_engines::Simulator;
+pub use dacapo_harness::{
+    entry::simulation::{
+        Always, Answer, Attempt, CheckError, Checked, Eventually, Failure, Faults, Outside, Promise, Seen, SetupError,
+        Shape, Situation, Sometimes, Which, mark, outside, plan, promise, seed, seeds, situation,
+    },
+    findings::acceptance::Acceptance,
+    plans::plan::planned::{Planned, at},
 };
-use dacapo_harness::simulation::{Check, Definition, Environment, planned};
+use dacapo_harness::{
+    entry::simulation::{Check, Definition, Environment},
+    plans::plan::{Plan, planned},
+    runs::engine::Engine,
+};
 use dacapo_properties::{Operation, ServiceSpec, scenario::Draw};
 use dacapo_service::{Service, invariants::Declarations};
 
 use self::scenario::{ComposedScenario, MockFactories, Words};
-use crate::{actions::Actions, engine::Engine, plan::Plan, run::Simulator};
+use crate::actions::Actions;
 
 /// A service with a number of instances, for [`Simulation::of`].
 pub fn service<S: Service>(service: S, instances: usize) -> ServiceSpec {
@@ -77,7 +86,7 @@ impl Simulation {
 
     dacapo_harness::simulation_methods!();
 
-    /// Another system that the services call, made by [`outside`]. Faults make it slow, fail, lose answers and get
+    /// Another system that the services call, made by [`outside()`]. Faults make it slow, fail, lose answers and get
     /// requests twice. [`Promise::outside`] judges its state.
     pub fn outside<S: Clone + Send + Sync + 'static>(mut self, outside: Outside<S>) -> Self {
         self.mocks.insert(outside.name().clone(), Arc::new(move || outside.mock()));
@@ -210,7 +219,7 @@ impl Simulation {
     fn build_scenario(&self) -> Result<ComposedScenario, SetupError> {
         let counts: Vec<_> = self.services.iter().map(|spec| (&spec.name, spec.instances)).collect();
         self.definition.validate(&counts, dacapo_properties::PROMISES.iter().map(|promise| promise.name).collect())?;
-        if let Some(sentence) = crate::outside::key_lifetime_missing(&self.services) {
+        if let Some(sentence) = dacapo_engines::outside::key_lifetime_missing(&self.services) {
             return Err(SetupError::NoKeyLifetime(sentence));
         }
         Ok(ComposedScenario {
@@ -219,7 +228,7 @@ impl Simulation {
             untested: self.untested.clone(),
             previous_releases: self.previous_releases.iter().map(|spec| self.with_failures(spec)).collect(),
             words: self.words.clone(),
-            calls: crate::outside::calls(&[&self.services[..], &self.previous_releases].concat()),
+            calls: dacapo_engines::outside::calls(&[&self.services[..], &self.previous_releases].concat()),
             mocks: self.mocks.clone(),
             has_timers: self.services.iter().any(|spec| !spec.sample().timers().is_empty()),
             has_read_models: self.services.iter().any(|spec| spec.sample().has_read_models()),

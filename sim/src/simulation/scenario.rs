@@ -3,14 +3,13 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use dacapo_core::{Event, Key, ServiceName};
-use dacapo_harness::simulation::{Definition, INSPECTIONS_FROM};
+use dacapo_engines::outside;
+use dacapo_harness::{entry::simulation::Definition, plans::plan::requests::INSPECTIONS_FROM};
 use dacapo_properties::{
     Operation, Property, Scenario, ServiceSpec, handlers,
     scenario::{Draw, DrawnWorkload, Mock},
 };
 use dacapo_service::invariants::Declarations;
-
-use crate::outside;
 
 /// For each external service, a function that creates its mock for one run.
 pub(super) type MockFactories = BTreeMap<ServiceName, Arc<dyn Fn() -> Mock + Send + Sync>>;
@@ -87,11 +86,11 @@ impl Scenario for ComposedScenario {
         self.untested.clone()
     }
 
-    fn tell(&self, event: &Event, _: &[&Event]) -> Option<String> {
+    fn event_words(&self, event: &Event, _: &[&Event]) -> Option<String> {
         self.words.event.as_ref()?(event)
     }
 
-    fn tell_state(&self, key: &Key, events: &[&Event]) -> Option<String> {
+    fn state_words(&self, key: &Key, events: &[&Event]) -> Option<String> {
         self.words.state.as_ref()?(key, events)
     }
 

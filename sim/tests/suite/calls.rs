@@ -5,11 +5,12 @@ use std::{
     time::Duration,
 };
 
+use dacapo_harness::plans::fault::Harm;
 use dacapo_service::{
     Due, Tick, Timer,
     outside::{Call, Outcome},
 };
-use dacapo_sim::{fault::Harm, prelude::*};
+use dacapo_sim::prelude::*;
 
 type Handle = fn(&Event, &mut Context<'_, u64>) -> Result<(), Interrupt>;
 type Beat = fn(&Tick<'_>, &mut Context<'_, u64>) -> Result<(), Interrupt>;

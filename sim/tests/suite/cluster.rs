@@ -8,12 +8,16 @@ use dacapo_core::{
     planted::{BUILT_IN, Bug},
     trace::What,
 };
-use dacapo_harness::simulation::planned::{self, Planned, When};
-use dacapo_properties::conformance;
-use dacapo_sim::{
-    Engine, Harm, Outcome, Plan, Profile, RunOptions, cluster, database, marks::cluster as marks, recorder::Keep, run,
-    verify,
+use dacapo_engines::{database, run, verify};
+use dacapo_harness::{
+    Engine, Harm, Outcome, Plan, Profile, RunOptions,
+    plans::{
+        cluster,
+        plan::planned::{self, Planned, When},
+    },
+    runs::{marks::cluster as marks, recorder::Keep},
 };
+use dacapo_properties::conformance;
 
 use crate::support::{Flaw, Tally, short};
 

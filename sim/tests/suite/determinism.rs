@@ -6,11 +6,11 @@ use std::sync::{
 };
 
 use dacapo_core::trace::What;
-use dacapo_sim::{
+use dacapo_engines::{run, verify};
+use dacapo_harness::{
     End, Engine, Harm, Plan, RunOptions,
-    recorder::{Keep, Tamper},
-    run,
-    verify::{Subject, verify},
+    findings::verify::Subject,
+    runs::recorder::{Keep, Tamper},
 };
 
 use crate::support::{Flaw, Tally, plan};

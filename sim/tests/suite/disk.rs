@@ -3,13 +3,14 @@
 use std::thread;
 
 use dacapo_core::{NodeName, trace::What};
-use dacapo_sim::{
+use dacapo_engines::run;
+use dacapo_harness::{
     End, Engine, Family, Fault, Harm, Outcome, Plan, Profile, RunOptions, Trigger,
-    fault::points,
-    marks,
-    plan::{Expects, StoreKind, Survivors},
-    recorder::Keep,
-    run,
+    plans::{
+        fault::points,
+        plan::{Expects, StoreKind, Survivors},
+    },
+    runs::{marks, recorder::Keep},
 };
 
 use crate::support::{Flaw, Tally, at, on, short};

@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 
 use dacapo_core::trace::{Record, What};
-use dacapo_sim::{End, Engine, Harm, Outcome, Plan, Profile, RunOptions, Trigger, recorder::Keep, run};
+use dacapo_engines::run;
+use dacapo_harness::{End, Engine, Harm, Outcome, Plan, Profile, RunOptions, Trigger, runs::recorder::Keep};
 
 use crate::support::{Flaw, Tally, plan, short};
 
@@ -103,7 +104,7 @@ fn a_branch_shares_its_past_and_goes_its_own_way() {
     let plan = plan(3);
     let trunk = carry_out(Engine::Event, &plan);
     let after_step = trunk.steps / 2;
-    let branch = dacapo_sim::Branch { after_step, seed: 99 };
+    let branch = dacapo_harness::Branch { after_step, seed: 99 };
     let options = RunOptions { branch: Some(branch), ..options(Engine::Event) };
     let branched = run(&Tally(Flaw::None), &plan, &options).expect("the plan is right");
     let shared = after_step as usize;

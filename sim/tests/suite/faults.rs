@@ -7,9 +7,11 @@ use dacapo_core::{
     trace::{Frame, Record, What},
     wire::{ErrorCode, FromBus, ToBus},
 };
-use dacapo_sim::{
-    End, Engine, Family, Fault, Harm, Outcome, Plan, PlanError, Profile, RunOptions, Trigger, fault::points, marks,
-    plan::Survivors, recorder::Keep, run,
+use dacapo_engines::run;
+use dacapo_harness::{
+    End, Engine, Family, Fault, Harm, Outcome, Plan, PlanError, Profile, RunOptions, Trigger,
+    plans::{fault::points, plan::Survivors},
+    runs::{marks, recorder::Keep},
 };
 
 use crate::support::{Flaw, Tally, at, on, short};
@@ -185,7 +187,7 @@ fn lost_parcels_come_later_and_in_order() {
     let loss = |b| Harm::PacketLoss { a: host("bus"), b: host(b), share_permille: 300 };
     let lossy = plan(vec![(at(300), 2_500_000, loss("tallies-0")), (at(300), 2_500_000, loss("mirrors-0"))]);
     let outcome = carry_out_on(Engine::Event, &lossy);
-    assert!(marked(&outcome, marks::PARCEL_LOST) > 10, "{}", marked(&outcome, marks::PARCEL_LOST));
+    assert!(marked(&outcome, marks::PACKET_LOST) > 10, "{}", marked(&outcome, marks::PACKET_LOST));
 }
 
 #[test]

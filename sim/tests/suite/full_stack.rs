@@ -10,11 +10,11 @@ use std::{
 };
 
 use dacapo_core::{NodeName, ServiceName, trace::What};
-use dacapo_sim::{
+use dacapo_engines::run;
+use dacapo_harness::{
     Engine, Family, Fault, Harm, Outcome, Plan, Profile, RunOptions, Trigger,
-    plan::Survivors,
-    recorder::{Keep, Tap},
-    run,
+    plans::plan::Survivors,
+    runs::recorder::{Keep, Tap},
 };
 use tokio::runtime::Handle;
 

@@ -5,7 +5,11 @@ use dacapo_core::{
     trace::{Frame, Record, What},
     wire::{ErrorCode, FromBus, ToBus},
 };
-use dacapo_sim::{Engine, Family, Fault, Harm, Outcome, Plan, RunOptions, Trigger, marks, recorder::Keep, run};
+use dacapo_engines::run;
+use dacapo_harness::{
+    Engine, Family, Fault, Harm, Outcome, Plan, RunOptions, Trigger,
+    runs::{marks, recorder::Keep},
+};
 
 use crate::support::{Flaw, Tally, short};
 

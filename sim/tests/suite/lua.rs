@@ -1,8 +1,8 @@
 //! Services in Lua under the simulator: a right script passes, and one mistake is found by the promise that it breaks.
-#![cfg(feature = "lua")]
 
+use dacapo_engines::{lua::LuaScenario, run, verify};
+use dacapo_harness::{Engine, Plan, Profile, RunOptions};
 use dacapo_service::lua::Script;
-use dacapo_sim::{Engine, Plan, Profile, RunOptions, lua::LuaScenario, run, verify};
 
 const PURSES: &str = include_str!("lua/purses.lua");
 const WORKLOAD: &str = include_str!("lua/workload.lua");

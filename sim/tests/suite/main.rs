@@ -1,7 +1,5 @@
 //! The simulator from outside. One program: each one more would link, and compile the engines, again.
 
-mod blame;
-mod bugbase;
 mod calls;
 mod cluster;
 mod determinism;
@@ -17,7 +15,6 @@ mod parallel;
 mod providers;
 mod releases;
 mod restore;
-mod search;
 mod shrink;
 mod simulation;
 mod stories;

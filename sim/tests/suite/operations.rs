@@ -2,7 +2,11 @@
 //! former schemas, full disks, a stranger where everyone may do everything.
 
 use dacapo_core::{NodeName, trace::What};
-use dacapo_sim::{Engine, Family, Fault, Harm, Outcome, Plan, Profile, Trigger, fault::points, marks, plan::StoreKind};
+use dacapo_harness::{
+    Engine, Family, Fault, Harm, Outcome, Plan, Profile, Trigger,
+    plans::{fault::points, plan::StoreKind},
+    runs::marks,
+};
 
 use crate::support::{Flaw, Tally, at, short, survives};
 

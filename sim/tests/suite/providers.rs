@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
+use dacapo_harness::plans::fault::Harm;
 use dacapo_service::outside::{Call, Outcome};
-use dacapo_sim::{fault::Harm, prelude::*};
+use dacapo_sim::prelude::*;
 
 /// Charges an order, and refunds it unless that has succeeded.
 #[derive(Clone)]

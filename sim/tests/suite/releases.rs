@@ -2,13 +2,10 @@
 
 use std::time::Duration;
 
+use dacapo_harness::{Engine, plans::fault::Family};
 use dacapo_properties::Operation;
 use dacapo_service::prelude::*;
-use dacapo_sim::{
-    Engine,
-    fault::Family,
-    prelude::{Faults, Simulation, seeds, service},
-};
+use dacapo_sim::prelude::{Faults, Simulation, seeds, service};
 
 /// Takes `Shared`, and one type of its own.
 #[derive(Clone)]

@@ -1,7 +1,7 @@
 //! A backup is put in the store's place while everyone else goes on, on all engines.
 
 use dacapo_core::trace::What;
-use dacapo_sim::{Engine, Family, Fault, Harm, Outcome, Plan, Profile, Trigger, plan::StoreKind};
+use dacapo_harness::{Engine, Family, Fault, Harm, Outcome, Plan, Profile, Trigger, plans::plan::StoreKind};
 
 use crate::support::{Flaw, Tally, short, survives};
 

@@ -9,17 +9,17 @@ use std::{
 };
 
 use dacapo_core::{Now, Timestamp, WallTime, hooks::Clock, trace::What};
+use dacapo_engines::{Simulator, run, shrink};
 use dacapo_harness::{
-    Outcome, PlanError, Runner,
-    campaign::detailed::DetailedRun,
-    plan::StoreKind,
-    report::Telling,
-    shrink::{Watch, shrink_run},
+    Engine, Harm, Minimality, Outcome, Plan, PlanError, Profile, RunOptions, Runner, ShrinkError, ShrinkOptions,
+    campaigns::{
+        detailed::DetailedRun,
+        shrink::{Watch, shrink_run},
+    },
+    findings::report::Thoroughness,
+    plans::plan::StoreKind,
 };
 use dacapo_properties::Scenario;
-use dacapo_sim::{
-    Engine, Harm, Minimality, Plan, Profile, RunOptions, ShrinkError, ShrinkOptions, run, run::Simulator, shrink,
-};
 
 use crate::support::{Flaw, Tally, judged::JudgedTally, short};
 
@@ -196,7 +196,7 @@ const UNWATCHED: Watch<'static> = Watch { note: &|_| {}, smaller: &|_| {} };
 fn one_run_serves_story_and_shrinking_and_a_bound_on_runs_ends_alike_for_any_jobs() {
     let scenario = granted_after_a_crash();
     let (whole, runner) = (failing(&scenario), Noting(Simulator(&scenario), Mutex::default()));
-    let first = DetailedRun::of(&runner, &whole, Engine::Event, Telling::OneRun).unwrap();
+    let first = DetailedRun::of(&runner, &whole, Engine::Event, Thoroughness::OneRun).unwrap();
     assert!(first.result.violated().unwrap().has_story());
     assert_eq!(runner.1.lock().unwrap().len(), 1);
     let [alone, together] = [1, 3]
@@ -216,7 +216,7 @@ fn a_failure_of_the_full_stack_is_mostly_shrunk_on_events_and_in_memory() {
     let runner = Noting(Simulator(&scenario), Mutex::default());
     let on_stack = RunOptions { engine: Engine::Stack, ..RunOptions::default() };
     let options = ShrinkOptions { run: on_stack.clone(), ..ShrinkOptions::default() };
-    let shrunk = dacapo_harness::shrink(&runner, &whole, &options).unwrap();
+    let shrunk = dacapo_harness::campaigns::shrink::shrink(&runner, &whole, &options).unwrap();
     assert_eq!((shrunk.plan.settings.store, shrunk.plan.operations.len()), (StoreKind::Memory, 1));
     assert!(!run(&scenario, &shrunk.plan, &on_stack).unwrap().passed());
     let runs = runner.1.into_inner().unwrap();

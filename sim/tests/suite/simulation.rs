@@ -13,10 +13,8 @@ use std::{
     time::Duration,
 };
 
-use dacapo_sim::{
-    dacapo_core::trace::{Record, What},
-    prelude::*,
-};
+use dacapo_core::trace::{Record, What};
+use dacapo_sim::prelude::*;
 use expect_test::{Expect, expect};
 
 /// Takes what is said on a board, once in a while twice.

@@ -1,19 +1,14 @@
 //! A story names the handling that decides a violation, and its line. Each mistake has a twin that passes.
-#![cfg(feature = "lua")]
 
+use dacapo_core::finding::{Diagnosis, as_text};
+use dacapo_engines::{Simulator, lua::LuaScenario, run};
 use dacapo_harness::{
-    recording::run_in_detail,
-    shrink::{ShrinkOptions, shrink},
+    Plan, Profile, RunOptions,
+    campaigns::shrink::{ShrinkOptions, shrink},
+    stories::recording::run_in_detail,
 };
 use dacapo_service::{invariants::Workflow, lua::Script};
-use dacapo_sim::{
-    Plan, Profile, RunOptions,
-    dacapo_core::finding::{Diagnosis, as_text},
-    lua::LuaScenario,
-    prelude::*,
-    run,
-    run::Simulator,
-};
+use dacapo_sim::prelude::*;
 
 /// A parcel is labelled at once, and weighed two handlings later.
 const DEPOT: &str = r#"bus:register("depot")
@@ -70,7 +65,7 @@ fn story_with(scenario: &LuaScenario) -> String {
     assert_eq!(outcome.fingerprint, plain.fingerprint, "noting lines changes no run");
     let Some(violation) = outcome.violation else { return String::new() };
     let diagnosis = Diagnosis::of_story(&detail.story, None);
-    let place = diagnosis.place().map(ToString::to_string).unwrap_or_default();
+    let place = diagnosis.place().map_or_default(ToString::to_string);
     let story = as_text(&detail.story).join("\n");
     format!("{} at {place}\n{}\n{story}", diagnosis.title.unwrap_or_default(), violation.message)
 }
@@ -190,11 +185,11 @@ fn the_line_that_decides_is_named_behind_wrappers_in_a_shared_module() {
     const KIT: &str = r"local kit = {}
         local function send(kind, key) bus:send(kind, key, false, nil, {}) end
         function kit.emit(kind, key) send(kind, key) end
-        function kit.tell(...) return kit.emit(...) end
+        function kit.event_words(...) return kit.emit(...) end
         function kit.on(kind, react) bus:add_event_listener(kind, function(_, key) react(key) end) end
         return kit";
     const HEAD: &str = r#"bus:register("post") local kit = require("kit")
-        local function cancel(key) kit.tell("Cancelled", key) end"#;
+        local function cancel(key) kit.event_words("Cancelled", key) end"#;
     let rule = once("Weighed", "Cancelled");
     for (handler, line) in [
         ("kit.on('Weighed', function(key)\n cancel(key)\n end)", 4),

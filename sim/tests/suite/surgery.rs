@@ -5,7 +5,10 @@ use dacapo_core::{
     NodeName, Timestamp,
     trace::{Record, What},
 };
-use dacapo_sim::{Engine, Family, Fault, Harm, Outcome, Plan, RunOptions, Trigger, plan::hosts, recorder::Keep, run};
+use dacapo_engines::run;
+use dacapo_harness::{
+    Engine, Family, Fault, Harm, Outcome, Plan, RunOptions, Trigger, plans::plan::hosts, runs::recorder::Keep,
+};
 
 use crate::support::{Flaw, Tally, plan};
 

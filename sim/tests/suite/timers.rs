@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, time::Duration};
 use dacapo_service::{Due, WallTime};
 use dacapo_sim::prelude::*;
 
-const MONTH: Duration = Duration::from_secs(30 * 86_400);
+const MONTH: Duration = Duration::from_hours(30 * 24);
 
 /// Renews each subscription for ever. The function says when the renewal of a number is due.
 #[derive(Clone)]
@@ -40,7 +40,7 @@ impl Service for Renewals {
 }
 
 fn since_the_start(time: Duration) -> Due {
-    Due::at(WallTime(dacapo_sim::engine::EPOCH_US + time.as_micros() as u64))
+    Due::at(WallTime(dacapo_harness::runs::engine::EPOCH_US + time.as_micros() as u64))
 }
 
 fn subscriptions(count: u32, due: fn(u32) -> Due) -> Simulation {
@@ -92,7 +92,7 @@ fn shrinking_keeps_the_time_that_passes() {
     let simulation = a_year(13).faults(Faults::calm()).shrink_within(Duration::from_secs(300));
     let error = simulation.try_check(seed(1)).expect_err("a year has no 13 months");
     let failure = error.broken().expect("a promise is broken");
-    let saved = dacapo_sim::Plan::from_json(&failure.plan.to_json()).expect("is a plan");
+    let saved = dacapo_harness::Plan::from_json(&failure.plan.to_json()).expect("is a plan");
     assert_eq!((saved.operations.len(), saved.details.time_jumps.len()), (1, 12), "{error}");
     assert!(failure.told.join(" ").contains("360 days"), "{error}");
 }

@@ -11,12 +11,10 @@ use std::{
     time::Duration,
 };
 
+use dacapo_core::{Data, Expectation};
+use dacapo_harness::Engine;
 use dacapo_service::invariants::{Invariant, Workflow};
-use dacapo_sim::{
-    Engine,
-    dacapo_core::{Data, Expectation},
-    prelude::*,
-};
+use dacapo_sim::prelude::*;
 
 /// Gives each ticket to whoever asks first.
 #[derive(Clone, Copy)]

@@ -1,14 +1,12 @@
 //! Requests that wait for the log, and actions in Lua, on all engines.
-#![cfg(feature = "lua")]
 
 use dacapo_core::{details::AwaitedTimers, trace::What};
-use dacapo_service::lua::Script;
-use dacapo_sim::{
-    Engine, Outcome, Plan, Profile, RunOptions, ShrinkOptions,
+use dacapo_engines::{
     lua::{LuaScenario, LuaScenarioError},
-    recorder::Keep,
     run, shrink,
 };
+use dacapo_harness::{Engine, Outcome, Plan, Profile, RunOptions, ShrinkOptions, runs::recorder::Keep};
+use dacapo_service::lua::Script;
 
 const ENGINES: [Engine; 3] = [Engine::Event, Engine::Stack, Engine::Turmoil];
 

@@ -26,12 +26,16 @@ use dacapo_core::{
 
 use self::held_reads::{Draining, HeldReads};
 pub(super) use self::queue::FRAME;
-pub use self::{
-    queue::{Full, charge, queued_weight, waiting_weight, weight_of},
-    refusals::{answer_while_full, closing_while_full, status_of},
-};
 pub use super::access::Access;
 use super::read_filter::{FrameReader, ReadFilter, change_refused};
+pub(crate) use {
+    self::queue::weight_of,
+    self::refusals::{answer_while_full, closing_while_full},
+};
+pub use {
+    self::queue::{Full, charge, waiting_weight},
+    self::refusals::status_of,
+};
 
 /// How often a driver calls [`Connections::resume_reads`] while reads are held.
 pub const RESUME_EVERY: Duration = Duration::from_millis(5);
@@ -395,7 +399,7 @@ impl<S> Peer<S> {
     fn judge(&mut self, io: &mut impl Transport, access: &Access, bus: &Bus, frame: &ToBus) -> Judgement {
         let by_rights = match self.speaker {
             Speaker::Anyone => Judgement::Pass,
-            _ => self.speaker.hear(&access.book(), frame, io.now()),
+            _ => self.speaker.admit(&access.book(), frame, io.now()),
         };
         match (by_rights, frame) {
             (Judgement::Pass, ToBus::Publish(publish)) => access.judge_timers(publish),

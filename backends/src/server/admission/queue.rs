@@ -33,7 +33,7 @@ pub fn waiting_weight(frame: &FromBus) -> usize {
 /// What a frame of `bytes` counts in a queue of size `queued` (`None` if empty). Returns `None` if it does not fit. An
 /// empty queue takes a page of any size and counts at most half the limit for it, so that the frames after the page
 /// still fit.
-pub fn queued_weight(queued: Option<usize>, bytes: usize, bytes_max: usize) -> Option<usize> {
+pub(crate) fn queued_weight(queued: Option<usize>, bytes: usize, bytes_max: usize) -> Option<usize> {
     match queued {
         None => Some(bytes.min(bytes_max.div_ceil(2))),
         Some(queued) => (queued + bytes <= bytes_max).then_some(bytes),
@@ -42,7 +42,7 @@ pub fn queued_weight(queued: Option<usize>, bytes: usize, bytes_max: usize) -> O
 
 /// Estimates a frame's size as JSON. It is cheap, since the driver calls it for every frame: names count with
 /// their typical size, and payloads with their true one.
-pub fn weight_of(frame: &FromBus) -> usize {
+pub(crate) fn weight_of(frame: &FromBus) -> usize {
     let size_of = |event: &Event| EVENT + event.data.as_str().len();
     FRAME
         + match frame {

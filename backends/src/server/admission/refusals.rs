@@ -6,7 +6,7 @@ use dacapo_core::{
 };
 
 /// The answer to a frame while the disk is full. `None` if the connection must end with [`closing_while_full`].
-pub fn answer_while_full(frame: &ToBus) -> Option<FromBus> {
+pub(crate) fn answer_while_full(frame: &ToBus) -> Option<FromBus> {
     Some(match frame {
         ToBus::Publish(publish) => {
             let receipts = vec![Receipt::Throttled; publish.events.len().max(1)];
@@ -27,7 +27,7 @@ pub fn answer_while_full(frame: &ToBus) -> Option<FromBus> {
 }
 
 /// The frame that closes a connection while the disk is full.
-pub fn closing_while_full() -> Closing {
+pub(crate) fn closing_while_full() -> Closing {
     Closing { reason: "the disk is full; reconnect when there is space".to_owned() }
 }
 

@@ -68,6 +68,6 @@ pub(super) async fn tag(request: Request, next: Next) -> Response {
 }
 
 fn is_json(headers: &HeaderMap) -> bool {
-    let content_type = headers.get(header::CONTENT_TYPE).map(HeaderValue::as_bytes).unwrap_or_default();
+    let content_type = headers.get(header::CONTENT_TYPE).map_or_default(HeaderValue::as_bytes);
     content_type.starts_with(b"application/json") || content_type.starts_with(b"application/cloudevents")
 }

@@ -57,7 +57,7 @@ impl Fields {
     /// commas, such a list is also taken as one name, so that `Shop.Paid, Shop` is found.
     pub(super) fn names<T: TryFrom<String, Error = NameError>>(&self, name: &str) -> Result<Vec<T>, HttpError> {
         let mut names = Vec::new();
-        for value in self.0.get(name).map(Vec::as_slice).unwrap_or_default() {
+        for value in self.0.get(name).map_or_default(Vec::as_slice) {
             let list: Result<Vec<T>, _> = value.split(',').map(|text| parse_name(name, text)).collect();
             let whole = value.contains(',').then(|| parse_name(name, value).ok()).flatten();
             match (list, &whole) {
@@ -114,7 +114,7 @@ impl Fields {
             }
         }
         link.push_str(">; rel=\"next\"");
-        HeaderValue::try_from(link).ok()
+        HeaderValue::from_bytes(link.as_bytes()).ok()
     }
 
     /// Whether the field was given.

@@ -20,6 +20,7 @@ mod fields;
 mod follow;
 mod identify;
 mod keys;
+#[cfg(feature = "old-clients")]
 pub(super) mod old_clients;
 mod personal;
 mod place;
@@ -217,8 +218,15 @@ async fn open_socket(
         .on_upgrade(move |socket| socket::run(socket, shared, permit)))
 }
 
+/// Whether an old client may have sent this request.
+fn is_old_client(request: &Request) -> bool {
+    let wants_socket =
+        request.headers().get("upgrade").is_some_and(|it| it.as_bytes().eq_ignore_ascii_case(b"websocket"));
+    request.method() == "GET" && wants_socket && !request.uri().path().starts_with("/v1/")
+}
+
 async fn unknown_route(uri: Uri, request: Request) -> HttpError {
-    if old_clients::is_old_client(&request) {
+    if is_old_client(&request) {
         let help = "open /v1/bus; for clients of the old protocol, start the bus with --old-clients";
         return HttpError::not_found("there is no WebSocket on this path", help);
     }

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use axum::{
     Router,
     extract::{Request, State},
-    http::{HeaderName, Method, StatusCode, Uri, header},
+    http::{HeaderName, StatusCode, Uri, header},
     middleware::{self, Next},
     response::{IntoResponse, Response},
 };
@@ -25,6 +25,7 @@ use tokio_tungstenite::tungstenite::{
     protocol::{Role, WebSocketConfig},
 };
 
+use super::is_old_client;
 use super::{HttpError, SOCKET_BUFFER_BYTES, browsers, identify, role::running};
 use crate::server::{
     old::{Groups, OldClients, socket},
@@ -46,13 +47,6 @@ pub(in crate::server) fn beside(routes: Router, shared: &Arc<Shared>, mut config
         .layer(middleware::from_fn_with_state(Arc::new(browsers::AllowedNames::of(&shared.config)), browsers::admit))
         .with_state(Arc::new(Entrance { shared: Arc::clone(shared), config, groups: Arc::default() }));
     routes.layer(middleware::from_fn_with_state(old, divert))
-}
-
-/// Whether an old client may have sent this request.
-pub(super) fn is_old_client(request: &Request) -> bool {
-    request.method() == Method::GET
-        && text(request, header::UPGRADE).eq_ignore_ascii_case("websocket")
-        && !request.uri().path().starts_with("/v1/")
 }
 
 async fn divert(State(old): State<Router>, mut request: Request, next: Next) -> Response {

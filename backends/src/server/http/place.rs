@@ -83,7 +83,7 @@ impl OtherLog {
 
     /// Reports the problem in a header, because /v1 promises status 200 for a page after any plain position.
     pub(super) fn warn(&self, response: &mut Response) {
-        if let Ok(reason) = HeaderValue::try_from(self.reason()) {
+        if let Ok(reason) = HeaderValue::from_bytes(self.reason().as_bytes()) {
             response.headers_mut().insert("dacapo-warning", reason);
         }
     }

@@ -94,8 +94,9 @@ fn decode(text: &[u8]) -> Result<Batch, HttpError> {
 
 /// Parses a request as `POST /v1/events` would, without a bus. Returns the events, or the reason for refusing them.
 pub fn understood(headers: &[(&str, &str)], body: &[u8]) -> Result<Vec<NewEvent>, String> {
-    let named =
-        |(name, value): &(&str, &str)| Some((HeaderName::try_from(*name).ok()?, HeaderValue::try_from(*value).ok()?));
+    let named = |(name, value): &(&str, &str)| {
+        Some((HeaderName::try_from(*name).ok()?, HeaderValue::from_bytes(value.as_bytes()).ok()?))
+    };
     let headers = headers.iter().filter_map(named).collect();
     let incoming = Incoming::of(&headers).map_err(|error| error.to_string())?;
     let events = match incoming {

@@ -142,7 +142,7 @@ async fn wait_for_a_leader(shared: &Shared, node: &Node, is_read: bool) -> Optio
 
 fn redirect(leader: &str, uri: &Uri) -> Response {
     let url = format!("{leader}{}", uri.path_and_query().map_or("/", PathAndQuery::as_str));
-    let Ok(location) = HeaderValue::from_str(&url) else {
+    let Ok(location) = HeaderValue::from_bytes(url.as_bytes()) else {
         return HttpError::unavailable(format!("the leader's address {leader:?} is no URL")).into_response();
     };
     let help = format!("send the same request to the leader, {leader}");

@@ -6,7 +6,7 @@ use dacapo_core::{
 };
 use rusqlite::{
     CachedStatement, Connection, params_from_iter,
-    types::{ToSqlOutput, ValueRef},
+    types::{Value, ValueRef},
 };
 
 use super::{
@@ -56,7 +56,8 @@ pub(super) fn write_reply(
                     Some((previous, statement)) if *previous == kind => statement,
                     other => &mut other.insert((kind, copy.prepare_cached(sql_for(kind)?).map_err(error::map)?)).1,
                 };
-                let parameters = columns.iter().copied().map(ToSqlOutput::Borrowed);
+                let parameters: Result<Vec<_>, _> = columns.iter().copied().map(Value::try_from).collect();
+                let parameters = parameters.map_err(|error| error::map(error.into()))?;
                 statement.execute(params_from_iter(parameters)).map_err(error::map)?;
             }
         }

@@ -182,7 +182,7 @@ impl Snapshot<'_> {
             )
             .and_then(|mut statement| statement.query_row((int(position.0), types.json()), |row| row.get(0)).optional())
             .map_err(error::map)?;
-        Ok(version.map(|version| Version(version as u64)).unwrap_or_default())
+        Ok(version.map_or_default(|version| Version(version as u64)))
     }
 
     fn key_heads(&self, after: &str, limit: usize) -> Result<Vec<(Key, Version)>, StoreError> {

@@ -91,7 +91,7 @@ pub(in crate::sqlite) struct CompletionRow<'a> {
 
 impl CompletionRow<'_> {
     pub(in crate::sqlite) fn seal(&self) -> Seal {
-        let instance = self.instance.map_or(-1, |instance| instance);
+        let instance = self.instance.unwrap_or(-1);
         let numbers = [self.position, self.service, i64::from(self.skipped), instance, self.epoch, self.time];
         let seal = numbers.into_iter().fold(Seal::new("completions"), Seal::number);
         seal.number(i64::from(self.attempt)).text(self.produced)

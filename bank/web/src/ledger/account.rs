@@ -23,7 +23,7 @@ pub struct Account {
     pub balance: Pence,
     /// Its points from the `nectar` service.
     pub points: u64,
-    /// The latest [`ENTRIES_MAX`] entries, oldest first.
+    /// The latest `ENTRIES_MAX` entries, oldest first.
     pub entries: VecDeque<Entry>,
     /// Whether there were entries before these.
     pub more: bool,
@@ -112,7 +112,7 @@ impl Entry {
             title: title(direction, why, order),
             pence,
             balance,
-            reference: order.map(|order| order.reference.clone()).unwrap_or_default(),
+            reference: order.map_or_default(|order| order.reference.clone()),
             transaction,
             request,
             correlation: event.correlation.clone(),

@@ -22,18 +22,19 @@ use serde::Deserialize;
 
 pub use account::{Account, Direction, Entry};
 pub use payment::{Payment, Status};
-pub use view::{AccountView, Change, News, View};
+pub(crate) use view::View;
+pub use view::{AccountView, Change, News};
 
 pub(crate) use account::Move;
 
 /// The most entries that are kept for an account. Older ones are read from the log.
-pub const ENTRIES_MAX: usize = 40;
+pub(crate) const ENTRIES_MAX: usize = 40;
 /// The most payments that are kept for a user.
-pub const PAYMENTS_MAX: usize = 20;
+pub(crate) const PAYMENTS_MAX: usize = 20;
 /// The most changes (*news*) that are kept for a user. A page that missed more gets the whole state.
-pub const NEWS_MAX: usize = 256;
+pub(crate) const NEWS_MAX: usize = 256;
 /// The most decided payments that are kept. Later events, such as a cashback, refer to them.
-pub const ORDERS_MAX: usize = 20_000;
+pub(crate) const ORDERS_MAX: usize = 20_000;
 
 const POINTS_EARNED: &str = "PointsEarned";
 const POINTS_SPENT: &str = "PointsSpent";
@@ -117,7 +118,7 @@ impl Ledger {
     }
 
     /// A payment, while it is remembered.
-    pub fn payment(&self, id: &TransactionId) -> Option<&Payment> {
+    pub(crate) fn payment(&self, id: &TransactionId) -> Option<&Payment> {
         self.orders.get(id)
     }
 
@@ -250,7 +251,7 @@ impl Ledger {
     }
 
     /// Everything that a user may see.
-    pub fn view(&self, user: &UserId) -> View {
+    pub(crate) fn view(&self, user: &UserId) -> View {
         let unknown = Customer::default();
         let customer = self.users.get(user).unwrap_or(&unknown);
         let accounts = customer.accounts.iter().filter_map(|id| Some(self.accounts.get(id)?.view(id))).collect();
@@ -269,12 +270,12 @@ impl Ledger {
 
     /// A user's *mark* is a running hash of all that user's changes. Two logs with different changes have different marks,
     /// however long each is. So a backup that was restored and has grown since is distinguished from the log that it came from.
-    pub fn mark(&self, user: &UserId) -> String {
+    pub(crate) fn mark(&self, user: &UserId) -> String {
         format_mark(self.users.get(user).map_or(0, |customer| customer.latest().1))
     }
 
     /// Like `news`, for a page that had this mark at that position. Also `None` if the mark is from another log.
-    pub fn news_since(&self, user: &UserId, after: Position, mark: &str) -> Option<Vec<News>> {
+    pub(crate) fn news_since(&self, user: &UserId, after: Position, mark: &str) -> Option<Vec<News>> {
         let unknown = Customer::default();
         let customer = self.users.get(user).unwrap_or(&unknown);
         let known = customer.news.iter().rev().find(|(news, _)| news.position <= after);

@@ -8,13 +8,13 @@ use super::{Entry, Payment};
 
 /// Everything that a user may see.
 #[derive(Debug, Clone, PartialEq, Serialize)]
-pub struct View {
+pub(crate) struct View {
     /// The position of the log that the view shows.
-    pub position: Position,
+    pub(crate) position: Position,
     /// Sorted by id.
-    pub accounts: Vec<AccountView>,
+    pub(crate) accounts: Vec<AccountView>,
     /// Newest first.
-    pub payments: Vec<Payment>,
+    pub(crate) payments: Vec<Payment>,
 }
 
 /// An account of a user.
@@ -78,7 +78,7 @@ pub enum Change {
 
 impl View {
     /// All the money of the user.
-    pub fn total(&self) -> u64 {
+    pub(crate) fn total(&self) -> u64 {
         self.accounts.iter().map(|account| account.balance.get()).sum()
     }
 }

@@ -1,7 +1,7 @@
 //! The frame of every page: head, header, injected faults, footer.
 
 use dacapo_picture::frame::brand;
-use maud::{DOCTYPE, Markup, html};
+use maud::{DOCTYPE, Html, html};
 
 use crate::{chaos::ChaosStatus, site::User};
 
@@ -17,7 +17,7 @@ pub(super) struct Head<'a> {
 }
 
 /// A whole page.
-pub(super) fn page(title: &str, head: &Head<'_>, body: &Markup) -> Markup {
+pub(super) fn page(title: &str, head: &Head<'_>, body: &Html) -> Html {
     html! {
         (DOCTYPE)
         html lang="en" {
@@ -63,7 +63,7 @@ pub(super) fn page(title: &str, head: &Head<'_>, body: &Markup) -> Markup {
 }
 
 /// The bar that shows the injected faults, with buttons to inject others.
-fn chaos_bar(weather: &ChaosStatus, token: &str) -> Markup {
+fn chaos_bar(weather: &ChaosStatus, token: &str) -> Html {
     let report = weather.now();
     let audit = if report.audit.is_empty() { "not audited yet" } else { &report.audit };
     html! {

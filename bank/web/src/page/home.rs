@@ -1,7 +1,7 @@
 //! The page of a logged-in user: accounts, forms, payments.
 
 use dacapo_bank::{ids::AccountId, money::Pence};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::{frame, parts};
 use crate::{
@@ -42,7 +42,7 @@ impl Home<'_> {
 }
 
 /// The page.
-pub(crate) fn page(home: &Home<'_>) -> Markup {
+pub(crate) fn page(home: &Home<'_>) -> Html {
     let is_empty = home.view.accounts.is_empty();
     let total = pounds(Pence::new(home.view.total()).unwrap_or(Pence::MAX));
     let body = html! {
@@ -84,7 +84,7 @@ pub(crate) fn page(home: &Home<'_>) -> Markup {
     frame::page("Accounts", &frame::Head { user: Some(home.user), token: home.token, chaos: home.chaos }, &body)
 }
 
-fn statement(home: &Home<'_>) -> Markup {
+fn statement(home: &Home<'_>) -> Html {
     let current = home.current_account();
     let (entries, more) = match (home.earlier, current) {
         (Some(earlier), _) => (&earlier.entries[..], earlier.more),
@@ -113,7 +113,7 @@ fn statement(home: &Home<'_>) -> Markup {
 }
 
 /// The forms for the four actions, as tabs.
-fn action_forms(home: &Home<'_>) -> Markup {
+fn action_forms(home: &Home<'_>) -> Html {
     let is_empty = home.view.accounts.is_empty();
     let tab = |action: &str, text: &str, key: &str| {
         // The id of an input begins with its form's action, as in `pay-to`. A rejected form stays the chosen tab.
@@ -156,7 +156,7 @@ fn action_forms(home: &Home<'_>) -> Markup {
     }
 }
 
-fn amount_input(home: &Home<'_>, action: &str) -> Markup {
+fn amount_input(home: &Home<'_>, action: &str) -> Html {
     html! {
         label for={ (action) "-amount" } { "Amount" }
         span.money { span aria-hidden="true" { "£" }
@@ -164,7 +164,7 @@ fn amount_input(home: &Home<'_>, action: &str) -> Markup {
     }
 }
 
-fn form(home: &Home<'_>, action: &str, verb: &str, fields: &Markup) -> Markup {
+fn form(home: &Home<'_>, action: &str, verb: &str, fields: &Html) -> Html {
     html! {
         form.deed id={ "deed-" (action) } action={ "/" (action) } method="post" data-deed=(action) {
             input type="hidden" name="token" value=(home.token);
@@ -176,7 +176,7 @@ fn form(home: &Home<'_>, action: &str, verb: &str, fields: &Markup) -> Markup {
     }
 }
 
-fn shortcuts_dialog() -> Markup {
+fn shortcuts_dialog() -> Html {
     html! {
         dialog #keys aria-labelledby="keys-title" {
             h2 #keys-title { "Keys" }

@@ -11,15 +11,15 @@ pub(crate) mod welcome;
 use std::sync::LazyLock;
 
 use dacapo_picture::frame::TOKENS;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 /// The stylesheet: the shared colours, then the bank's own rules.
 pub static STYLE: LazyLock<String> = LazyLock::new(|| format!("{TOKENS}{}", include_str!("../../assets/bank.css")));
 /// The script.
-pub const SCRIPT: &str = include_str!("../../assets/bank.js");
+pub(crate) const SCRIPT: &str = include_str!("../../assets/bank.js");
 
 /// A page with one sentence.
-pub(crate) fn message_page(title: &str, sentence: &str) -> Markup {
+pub(crate) fn message_page(title: &str, sentence: &str) -> Html {
     let body = html! {
         section.card.alone {
             h1 { (title) }

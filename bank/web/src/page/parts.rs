@@ -5,7 +5,7 @@
 use dacapo_bank::ids::AccountId;
 use dacapo_core::{CorrelationId, WallTime, uri};
 use dacapo_picture::{calendar, words};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::{
     ledger::{AccountView, Direction, Entry, Payment, Status},
@@ -18,13 +18,13 @@ fn viewer_url(viewer: Option<&str>, correlation: Option<&CorrelationId>) -> Opti
 }
 
 /// A point in time. The script converts it to the reader's time zone.
-fn time(us: u64) -> Markup {
+fn time(us: u64) -> Html {
     let text = calendar::show(WallTime(us));
     let (day, clock) = text.split_once('T').unwrap_or((&text, ""));
     html! { time data-f="time" datetime=(text) { (day) " " (clock.get(..5).unwrap_or_default()) } }
 }
 
-fn viewer_link(href: Option<&str>, what: &str) -> Markup {
+fn viewer_link(href: Option<&str>, what: &str) -> Html {
     html! {
         a.trail data-f="trail" href=[href] hidden[href.is_none()] target="_blank" rel="noopener"
             aria-label={ "What caused this: " (what) } title="What caused this" {
@@ -37,7 +37,7 @@ fn viewer_link(href: Option<&str>, what: &str) -> Markup {
 }
 
 /// The card of an account. With `None`, it is the script's template.
-pub(super) fn account(account: Option<&AccountView>, is_current: bool) -> Markup {
+pub(super) fn account(account: Option<&AccountView>, is_current: bool) -> Html {
     let id = account.map(|account| account.id.as_str());
     let points = account.map_or(0, |account| account.points);
     html! {
@@ -60,7 +60,7 @@ fn points_text(points: u64) -> String {
 }
 
 /// A line of a statement. With `None`, it is the script's template.
-pub(super) fn entry(entry: Option<&Entry>, viewer: Option<&str>) -> Markup {
+pub(super) fn entry(entry: Option<&Entry>, viewer: Option<&str>) -> Html {
     let tone = match entry.map(|entry| entry.direction) {
         Some(Direction::Credit) => "in",
         Some(Direction::Debit) => "out",
@@ -89,13 +89,13 @@ fn signed(entry: &Entry) -> String {
 }
 
 /// A line in the list of payments and requests. With `None`, it is the script's template.
-pub(super) fn order(payment: Option<&Payment>, viewer: Option<&str>) -> Markup {
+pub(super) fn order(payment: Option<&Payment>, viewer: Option<&str>) -> Html {
     let status = match payment.map(|payment| payment.status) {
         Some(Status::Accepted) => "accepted",
         Some(Status::Rejected) => "rejected",
         Some(Status::Pending) | None => "pending",
     };
-    let title = payment.map(|payment| format!("{} to {}", pounds(payment.pence), payment.to)).unwrap_or_default();
+    let title = payment.map_or_default(|payment| format!("{} to {}", pounds(payment.pence), payment.to));
     let sentence = payment.and_then(|payment| payment.sentence.as_deref());
     let trail = viewer_url(viewer, payment.map(|payment| &payment.correlation));
     html! {
@@ -114,7 +114,7 @@ pub(super) fn order(payment: Option<&Payment>, viewer: Option<&str>) -> Markup {
 }
 
 /// A drop-down list of the user's accounts.
-pub(super) fn dropdown(id: &str, accounts: &[AccountView], chosen: Option<&AccountId>) -> Markup {
+pub(super) fn dropdown(id: &str, accounts: &[AccountView], chosen: Option<&AccountId>) -> Html {
     html! {
         select id=(id) name="account" data-accounts {
             @for account in accounts {

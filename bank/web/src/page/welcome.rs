@@ -1,6 +1,6 @@
 //! The page for visitors who are not logged in: an introduction, and the forms to sign up and log in.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::frame;
 use crate::chaos::ChaosStatus;
@@ -18,7 +18,7 @@ pub(crate) struct Welcome<'a> {
 }
 
 /// The page.
-pub(crate) fn page(welcome: &Welcome<'_>, chaos: Option<&ChaosStatus>) -> Markup {
+pub(crate) fn page(welcome: &Welcome<'_>, chaos: Option<&ChaosStatus>) -> Html {
     let body = html! {
         div.welcome {
             section.pitch {
@@ -41,7 +41,7 @@ pub(crate) fn page(welcome: &Welcome<'_>, chaos: Option<&ChaosStatus>) -> Markup
 }
 
 /// The form to sign up if `is_new`, or else the one to log in.
-fn form(welcome: &Welcome<'_>, is_new: bool) -> Markup {
+fn form(welcome: &Welcome<'_>, is_new: bool) -> Html {
     let (action, title, id) = if is_new { ("/sign-up", "Sign up", "new") } else { ("/log-in", "Log in", "known") };
     let wrong = welcome.wrong.filter(|_| welcome.is_new == is_new);
     let name = if wrong.is_some() { welcome.name } else { "" };

@@ -3,17 +3,17 @@
 use axum::{
     Json,
     http::{HeaderValue, StatusCode, header},
-    response::{Html, IntoResponse, Redirect, Response},
+    response::{IntoResponse, Redirect, Response},
 };
-use maud::Markup;
+use maud::Html;
 use serde_json::json;
 
 use super::visitor::Visitor;
 use crate::{page, site::visitor, vault::VaultError};
 
 /// A page for this visitor alone, which must not be cached. A new visitor also gets a cookie.
-pub(super) fn page(status: StatusCode, visitor: &Visitor, is_secure: bool, markup: Markup) -> Response {
-    let mut response = (status, Html(markup.into_string())).into_response();
+pub(super) fn page(status: StatusCode, visitor: &Visitor, is_secure: bool, markup: Html) -> Response {
+    let mut response = (status, axum::response::Html(markup.into_string())).into_response();
     response.headers_mut().insert(header::CACHE_CONTROL, HeaderValue::from_static("no-store"));
     if visitor.is_new {
         visitor::set_cookie(&mut response, &visitor.secret, is_secure);
@@ -66,7 +66,7 @@ pub(super) fn error(status: StatusCode, sentence: &str) -> Response {
 
 /// A page with one sentence.
 pub(super) fn plain(status: StatusCode, title: &str, sentence: &str) -> Response {
-    (status, Html(page::message_page(title, sentence).into_string())).into_response()
+    (status, axum::response::Html(page::message_page(title, sentence).into_string())).into_response()
 }
 
 /// The vault does not work. The reason is logged, and not shown to visitors.

@@ -20,7 +20,7 @@ use database::DatabaseThread;
 use passwords::Hasher;
 
 /// How long a session lasts.
-pub const SESSION: Duration = Duration::from_secs(12 * 3_600);
+pub(crate) const SESSION: Duration = Duration::from_hours(12);
 /// The most sessions of one user. A further one ends the oldest.
 const SESSIONS_MAX: u32 = 16;
 /// The number of threads that hash. A hash takes tens of milliseconds and 19 MiB, and other work needs half of the cores.
@@ -179,7 +179,7 @@ impl Vault {
     }
 
     /// Closes the file, and merges its write-ahead log into it. All later calls fail.
-    pub async fn close(&self) -> Result<(), VaultError> {
+    pub(crate) async fn close(&self) -> Result<(), VaultError> {
         self.database.close().await
     }
 

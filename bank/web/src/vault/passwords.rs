@@ -7,10 +7,7 @@ use std::{
     thread,
 };
 
-use argon2::{
-    Argon2, PasswordVerifier as _,
-    password_hash::{PasswordHash, PasswordHasher as _, SaltString},
-};
+use argon2::{Argon2, PasswordHash, PasswordHasher as _, PasswordVerifier as _};
 use tokio::sync::oneshot;
 
 use super::VaultError;
@@ -73,7 +70,6 @@ impl Hasher {
 }
 
 fn hash(argon2: &Argon2<'_>, password: &[u8]) -> Result<String, VaultError> {
-    let hash_error = |error: argon2::password_hash::Error| VaultError::Hash(error.to_string());
-    let salt = SaltString::encode_b64(&random::<16>()).map_err(hash_error)?;
-    Ok(argon2.hash_password(password, &salt).map_err(hash_error)?.to_string())
+    let hash = argon2.hash_password_with_salt(password, &random::<16>());
+    hash.map(|hash| hash.to_string()).map_err(|error| VaultError::Hash(error.to_string()))
 }

@@ -5,9 +5,11 @@
 
 use std::{env, time::Duration};
 
-use dacapo_properties::scenario::DrawnWorkload;
+use dacapo_properties::{Scenario, scenario::DrawnWorkload};
 use dacapo_service::prelude::*;
-use dacapo_sim::{Engine, Outcome, Plan, Profile, RunOptions, Settings, plan::StoreKind, prelude::*, run};
+use dacapo_harness::{Engine, Outcome, Plan, Profile, RunOptions, Settings, plans::plan::StoreKind};
+use dacapo_sim::prelude::*;
+use dacapo_engines::run;
 
 const CALLS_OF_A_SEED: usize = 20;
 /// A plan holds all its operations, usually tens or hundreds.

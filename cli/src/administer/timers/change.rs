@@ -12,17 +12,16 @@ use dacapo_core::{
     timer::{self, CancelTimer, SetTimer, TimerId},
     wire::Only,
 };
+use dacapo_picture::words::count;
 use dacapo_service::{
     Client, ClientError,
     client::{Batch, event_id},
 };
+use dacapo_terminal::Terminal;
 use serde_json::json;
 
 use super::waiting::{Timer, Waiting};
-use crate::{
-    administer::cli_error,
-    terminal::{Terminal, count},
-};
+use crate::administer::cli_error;
 
 /// The number of timers in one commit. With more, it is likelier that one of their keys changes meanwhile.
 const BATCH_TIMERS: usize = 64;

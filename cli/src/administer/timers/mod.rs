@@ -17,15 +17,18 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 pub(crate) use self::waiting::Types;
+use dacapo_picture::words::{count, grouped};
+use dacapo_terminal::{
+    Terminal,
+    exit::{Exit, Usage},
+    strong,
+};
+
 use self::{
     change::{Action, Changer},
     waiting::{Timer, Waiting},
 };
-use crate::{
-    administer::cli_error,
-    exit::{Exit, Usage},
-    terminal::{Terminal, count, grouped, strong},
-};
+use crate::administer::cli_error;
 
 /// At most this many keys are printed for each combination of type and source.
 const KEYS_SHOWN_MAX: usize = 20;

@@ -8,16 +8,16 @@ mod schedule;
 
 use std::{sync::Arc, time::Duration};
 
+use dacapo_terminal::{Terminal, strong};
 use dacapo_web::{
     Site,
     chaos::{ChaosCommand, ChaosControl, Report},
 };
+use schedule::{Fault, Schedule};
 use serde::Serialize;
 use tokio::time::{Instant, interval, sleep, sleep_until};
 
 use super::{audit::Audit, instances::Instances};
-use crate::terminal::{Terminal, strong};
-use schedule::{Fault, Schedule};
 
 /// The time between two audits without a fault.
 const AUDIT_INTERVAL: Duration = Duration::from_secs(10);

@@ -3,8 +3,8 @@
 
 use std::time::Duration;
 
+use dacapo_harness::basics::draw::Stream;
 use dacapo_properties::scenario::Draw as _;
-use dacapo_sim::draw::Stream;
 
 /// The shortest and the longest time between two faults. It is long enough to watch each.
 const PAUSE_MS: (u64, u64) = (1_200, 4_000);

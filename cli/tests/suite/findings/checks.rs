@@ -11,15 +11,16 @@ use std::{
 
 use dacapo_harness::{
     Engine, Outcome, Plan, PlanError, Profile, RunOptions, Runner,
-    campaign::{
+    campaigns::{
+        partition::JournalError,
         result::{SeedResult, run_plan},
         schedule::{Schedule, Workers},
         tally::Tally,
     },
-    engine::phases::BEYOND_LIMITS,
-    partition::JournalError,
-    report::Telling,
-    simulation::{Acceptance, Check, CheckError, Checked, Demands, Environment, at, planned, seeds},
+    entry::simulation::{Check, CheckError, Checked, Demands, Environment, seeds},
+    findings::{acceptance::Acceptance, report::Thoroughness},
+    plans::plan::planned::{self, at},
+    runs::engine::phases::BEYOND_LIMITS,
 };
 use dacapo_properties::{Scenario, Violation};
 
@@ -41,7 +42,7 @@ impl Runner for ScriptedRunner {
         let violation = self.1(plan, self.2.fetch_add(1, SeqCst)).map(|(property, message)| {
             Box::new(Violation { property, sentence: "", step: 0, message: message.to_owned(), steps: Vec::new() })
         });
-        Ok(Outcome { violation, ..dacapo_sim::run(&*self.0, plan, options)? })
+        Ok(Outcome { violation, ..dacapo_engines::run(&*self.0, plan, options)? })
     }
 }
 
@@ -75,7 +76,7 @@ fn check_shrinking_within(
         engine_of: &|_| Engine::Event,
         demands: &demands,
         shrink_within,
-        extent: &|_, _| dacapo_harness::campaign::extent::Extent::default(),
+        extent: &|_, _| dacapo_harness::campaigns::extent::Extent::default(),
         jobs: 1,
         twice: false,
         regressions: None,
@@ -142,7 +143,7 @@ fn a_costly_plan_is_not_run_again_for_each_fault() {
     let runner = scripted(|_, _| LOST);
     let mut plan = Plan::draw(runner.scenario(), 1, &profile());
     plan.details = dacapo_programs::draw(runner.scenario(), 1, &profile()).unwrap().details;
-    run_plan(&runner, &plan, false, Telling::Attributed, &RunOptions::default()).unwrap();
+    run_plan(&runner, &plan, false, Thoroughness::Attributed, &RunOptions::default()).unwrap();
     assert_eq!(runner.2.load(SeqCst), 2, "one run finds it, and one tells its story");
 }
 
@@ -181,10 +182,10 @@ fn a_violation_counts_although_its_explanation_never_comes() {
     let runner = scripted(|_, _| LOST);
     let plan = Plan::draw(runner.scenario(), 1, &profile());
     for dies in [false, true] {
-        let seen = Some(run_plan(&runner, &plan, false, Telling::Brief, &RunOptions::default()).unwrap().result);
+        let seen = Some(run_plan(&runner, &plan, false, Thoroughness::Brief, &RunOptions::default()).unwrap().result);
         let (seeds, mut tally) = (&mut (1..9), Tally::default());
         let schedule = Schedule {
-            goal: &dacapo_harness::campaign::goal::Goal::default(),
+            goal: &dacapo_harness::campaigns::goal::Goal::default(),
             seeds,
             engine_of: &|_| Engine::Event,
             keep_going: false,

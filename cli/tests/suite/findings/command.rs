@@ -96,7 +96,7 @@ fn a_bug_names_the_inputs_that_differ_and_keeps_no_value() {
     }
     let text = fs::read_to_string(only_file(&project.join(".dacapo/bugs"), ".json")).unwrap();
     assert!(text.contains(r#""sleep": ""#) && !text.contains("hunter2"), "{text}");
-    let id = serde_json::from_str::<dacapo_sim::bugbase::KnownBug>(&text).unwrap().id;
+    let id = serde_json::from_str::<dacapo_campaign::bugs::base::KnownBug>(&text).unwrap().id;
     said(&project, "bugs merge .dacapo/bugs --bugs all");
     for (verb, exit) in [("bugs rerun", 3), ("bugs promote", 3), ("bugs show", 0), ("replay", 0)] {
         let output = said(&project, &format!("{verb} {id} --bugs all"));

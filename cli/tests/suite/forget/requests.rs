@@ -103,8 +103,9 @@ fn contents_are_shown_on_request_and_expire_in_the_store_its_follower_and_new_ba
         [&here, &safe].iter().all(|it| holders(it, "Foxglove").is_empty()) && holders(&safe, "Wisteria").is_empty()
     );
     ends(0, &here, &format!("verify --db bus.db --expect {}", head.rsplit(' ').next().expect("a head")));
+    // No request is left to compare, so the rehearsal is inconclusive.
     assert!(
-        ends(0, &here, "rehearse wallet.lua --db bus.db").contains("recorded requests have expired up to position")
+        ends(3, &here, "rehearse wallet.lua --db bus.db").contains("recorded requests have expired up to position")
     );
 
     ends(0, &restored, "restore monday.db --db bus.db");

@@ -9,7 +9,7 @@ use dacapo_core::{
     store::{Commit, Store as _},
     trace,
 };
-use dacapo_sim::{Plan, Profile, RunOptions, recorder::Keep};
+use dacapo_harness::{Plan, Profile, RunOptions, runs::recorder::Keep};
 
 /// Texts, each an example of its own.
 pub(crate) type Corpus = Vec<Vec<u8>>;
@@ -124,7 +124,7 @@ fn plan_of(seed: u64) -> Plan {
 /// The beginnings of a run's trace, and records of each kind by themselves.
 pub(crate) fn traces() -> Corpus {
     let options = RunOptions { keep: Keep::All, ..RunOptions::default() };
-    let ran = dacapo_sim::run(&dacapo_bank::bank(), &plan_of(1), &options).expect("can be carried out");
+    let ran = dacapo_engines::run(&dacapo_bank::bank(), &plan_of(1), &options).expect("can be carried out");
     let lines: Vec<String> = ran.records.iter().map(trace::encode).collect();
     let mut all = of(&[&lines[..20].join("\n"), &lines[..200].join("\n")]);
     let mut kinds = BTreeSet::new();

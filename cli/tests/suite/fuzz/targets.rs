@@ -22,13 +22,13 @@ use dacapo_core::{
     trace,
     wire::{FromBus, ToBus},
 };
+use dacapo_harness::Plan;
 use dacapo_picture::run::{self, Manifest, Run};
 use dacapo_reporting::{
     ask::Ask,
     filter::Filter,
     site::{Shown, Site},
 };
-use dacapo_sim::Plan;
 
 pub(crate) use server::requests;
 

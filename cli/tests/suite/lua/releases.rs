@@ -14,8 +14,8 @@ use serde_json::{Value, json};
 
 use crate::support::{Running, Scratch, code, dacapo, process::ask, run, stderr, stdout};
 
-const OLD: &str = include_str!("../../../src/rolling_update/former/mails.lua");
-const NEW: &str = include_str!("../../../src/rolling_update/mails.lua");
+const OLD: &str = include_str!("../../../../sim/campaign/src/subject/built_in/rolling_update/former/mails.lua");
+const NEW: &str = include_str!("../../../../sim/campaign/src/subject/built_in/rolling_update/mails.lua");
 
 /// A bus, and the logs of all processes.
 struct Site {
@@ -317,7 +317,7 @@ fn another_protocol_is_a_refusal() {
 #[test]
 fn scripts_in_a_folder_named_former_are_updated_in_the_simulator() {
     let scratch = Scratch::new("simulated-update");
-    let services = concat!(env!("CARGO_MANIFEST_DIR"), "/src/rolling_update");
+    let services = concat!(env!("CARGO_MANIFEST_DIR"), "/../sim/campaign/src/subject/built_in/rolling_update");
     let workload = format!("{services}/workload.lua");
     // The workload demands that both releases are at work.
     let output =

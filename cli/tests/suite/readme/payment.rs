@@ -19,7 +19,7 @@ impl Events for OrderEvent {
 }
 
 fn billing() -> Typed<()> {
-    Typed::new("billing").outside("stripe", Some(Duration::from_secs(86_400))).on(on_order)
+    Typed::new("billing").outside("stripe", Some(Duration::from_hours(24))).on(on_order)
 }
 
 fn charge(step: &mut Step<()>, order: &Id<OrderEvent>, form: &Value, round: u32) -> Result<(), Stop> {

@@ -2,8 +2,12 @@
 
 use std::{fmt::Write as _, fs, path::Path};
 
-use dacapo_harness::explain::{Race, race};
-use dacapo_sim::{BugBase, RunOptions, recorder::Keep};
+use dacapo_campaign::bugs::base::BugBase;
+use dacapo_harness::{
+    RunOptions,
+    runs::recorder::Keep,
+    stories::explain::{Race, race},
+};
 
 use super::pages::root;
 
@@ -21,7 +25,7 @@ pub(crate) fn is_of_the_bug_in(directory: &Path) {
     let bug = BugBase::at(directory.join(".dacapo/bugs")).contents().expect("can be read").bugs.remove(0);
     let (bank, options) =
         (dacapo_bank::bank(), RunOptions { engine: bug.engine, keep: Keep::All, ..RunOptions::default() });
-    let outcome = dacapo_sim::run(&bank, bug.smallest(), &options).expect("can be run");
+    let outcome = dacapo_engines::run(&bank, bug.smallest(), &options).expect("can be run");
     let race = race(&bank, &outcome.records, &outcome.violation.expect("it fails")).expect("two decisions meet");
     for (theme, colours) in THEMES {
         let (path, drawn) =

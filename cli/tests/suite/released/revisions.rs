@@ -30,8 +30,8 @@ fn a_shrunk_power_cut_is_shown_by_its_original_or_by_a_neighbour() {
     fs::write(scratch.join("regressions/cut.json"), saved["small"]["plan"].to_string()).expect("is written");
     says(1, &scratch, "replay regressions/cut.json --bugs renewed", "it passes, but another timing fails");
     let mut renewed = fs::read_dir(scratch.join("renewed")).expect("is made").flatten().map(|file| file.path());
-    let renewed = renewed.find_map(|file| dacapo_harness::bugbase::read(&file).ok()).expect("is saved");
-    assert_eq!(renewed.plan.details.revision, dacapo_harness::plan::REVISION);
+    let renewed = renewed.find_map(|file| dacapo_campaign::bugs::base::read(&file).ok()).expect("is saved");
+    assert_eq!(renewed.plan.details.revision, dacapo_harness::plans::plan::REVISION);
 
     let flags = saved["scenario"].as_str().and_then(|name| name.strip_prefix("programs ")).expect("names its flags");
     let campaign = format!("sim {flags} -j1 --seeds 1 --no-shrink --bugs none");

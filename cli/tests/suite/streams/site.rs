@@ -11,10 +11,11 @@ use serde_json::{Value, json};
 
 use crate::support::{Running, Scratch, code, dacapo, process::ask_with, run, stderr, stdout};
 
-pub(crate) const V1: &str = include_str!("../../../src/moving_consumer/orders-v1.lua");
-pub(crate) const V2: &str = include_str!("../../../src/moving_consumer/orders-v2.lua");
-pub(crate) const OLD: &str = include_str!("../../../src/moving_consumer/former/mailer.lua");
-pub(crate) const NEW: &str = include_str!("../../../src/moving_consumer/mailer.lua");
+pub(crate) const V1: &str = include_str!("../../../../sim/campaign/src/subject/built_in/moving_consumer/orders-v1.lua");
+pub(crate) const V2: &str = include_str!("../../../../sim/campaign/src/subject/built_in/moving_consumer/orders-v2.lua");
+pub(crate) const OLD: &str =
+    include_str!("../../../../sim/campaign/src/subject/built_in/moving_consumer/former/mailer.lua");
+pub(crate) const NEW: &str = include_str!("../../../../sim/campaign/src/subject/built_in/moving_consumer/mailer.lua");
 
 pub(crate) struct Site(Scratch);
 
@@ -122,7 +123,7 @@ impl Bus<'_> {
 
     /// For the token in this file, if there is one.
     pub(crate) fn header(&self, token: &str) -> String {
-        self.site.text(token).lines().next().map(|it| format!("authorization: Bearer {it}\r\n")).unwrap_or_default()
+        self.site.text(token).lines().next().map_or_default(|it| format!("authorization: Bearer {it}\r\n"))
     }
 
     pub(crate) fn get_as(&self, token: &str, path: &str) -> (u16, Value) {

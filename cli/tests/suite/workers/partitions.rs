@@ -2,8 +2,12 @@
 
 use std::{fs, path::Path, process::Command};
 
-use dacapo_harness::simulation::{Check, CheckError, Checked, Demands, Environment, mark, seeds, situation};
-use dacapo_sim::{Engine, Engines, Profile, partition::Partition, run::Simulator};
+use dacapo_engines::Simulator;
+use dacapo_harness::{
+    Engine, Engines, Profile,
+    campaigns::partition::Partition,
+    entry::simulation::{Check, CheckError, Checked, Demands, Environment, mark, seeds, situation},
+};
 use serde_json::{Value, json};
 
 use super::seeds_begun;
@@ -146,7 +150,7 @@ fn check_of_bank(demands: &Demands, operations: usize, count: usize) -> Result<C
         engine_of: &|_| Engine::Event,
         demands,
         shrink_within: std::time::Duration::ZERO,
-        extent: &|_, _| dacapo_harness::campaign::extent::Extent::default(),
+        extent: &|_, _| dacapo_harness::campaigns::extent::Extent::default(),
         jobs: 1,
         twice: false,
         regressions: None,

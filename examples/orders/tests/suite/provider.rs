@@ -9,7 +9,8 @@ use dacapo_example_orders::{
     OrderEvent::{self, *},
     Settings, orders,
 };
-use dacapo_sim::{fault::Harm, prelude::*, typed::prelude::*};
+use dacapo_harness::plans::fault::Harm;
+use dacapo_sim::{prelude::*, typed::prelude::*};
 use serde_json::{Value, json};
 
 #[derive(Deserialize)]
@@ -126,6 +127,7 @@ fn settles_all_orders_after(harm: Harm) {
         .lasting(Duration::from_secs(1))
         .faults(Faults::calm())
         .planned([outage])
+        .untested(["OrderPaid"])
         .eventually(paid_is_charged())
         .sometimes(situation("cancelled_after_a_void").events((), is_void))
         .shrink_within(Duration::ZERO)

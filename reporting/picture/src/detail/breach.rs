@@ -46,7 +46,7 @@ pub enum Ending {
 
 impl Breach {
     /// The event that breaks the rule, if one does.
-    pub fn violating(&self) -> Option<Position> {
+    pub(crate) fn violating(&self) -> Option<Position> {
         self.positions.last().copied().filter(|_| self.ending == Ending::Violates)
     }
 }

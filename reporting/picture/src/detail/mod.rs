@@ -202,7 +202,7 @@ impl Detail {
     }
 
     /// Returns the actions that a trace shows after the record of `step`.
-    pub fn after(&self, step: u64) -> impl Iterator<Item = &Action> {
+    pub(crate) fn after(&self, step: u64) -> impl Iterator<Item = &Action> {
         let rest = &self.actions[self.actions.partition_point(|it| it.step < step)..];
         rest.iter().take_while(move |it| it.step == step).filter(|it| it.kind != Kind::Undone)
     }
@@ -257,7 +257,7 @@ impl Action {
     }
 
     /// Says where on its host the action happened: `process 7, thread 9, connection 3`. A main thread is left out.
-    pub fn place(&self) -> String {
+    pub(crate) fn place(&self) -> String {
         let thread = if self.thread == self.process { 0 } else { self.thread };
         let all = [("process", self.process.into()), ("thread", thread.into()), ("connection", self.connection)];
         all.iter().filter(|(_, n)| *n > 0).map(|(name, n)| format!("{name} {n}")).collect::<Vec<_>>().join(", ")
@@ -287,7 +287,7 @@ impl Action {
 }
 
 /// Whether a line of output seems to report a failure.
-pub fn tells_of_error(line: &str) -> bool {
+pub fn reports_error(line: &str) -> bool {
     const SIGNS: &str = "error|exception|fatal|panic|critical|fail|cannot |could not |unable to |refused|timed out|econn|\
                          epipe|etimedout|denied|deadlock";
     let line = line.to_lowercase();

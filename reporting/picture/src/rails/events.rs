@@ -12,7 +12,7 @@ use dacapo_core::{
     recorded::Answered,
     timer::{self, Change, SetTimer, TimerId},
 };
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::{Row, Shape, Tone};
 use crate::{
@@ -44,11 +44,11 @@ pub struct Notes {
     /// The address of the event's page.
     pub link: Option<String>,
     /// The chips that follow the event's name.
-    pub chips: Markup,
+    pub chips: Html,
     /// Who wrote and who handled it.
-    pub by: Markup,
+    pub by: Html,
     /// What is wrong with it.
-    pub errors: Markup,
+    pub errors: Html,
 }
 
 /// The label of an event's row.
@@ -57,7 +57,7 @@ struct Caption {
     /// The words before the name, such as `Timer set`.
     kind: &'static str,
     name: String,
-    details: Markup,
+    details: Html,
 }
 
 impl<'a> EventRows<'a> {
@@ -86,14 +86,14 @@ impl<'a> EventRows<'a> {
                 @if !kind.is_empty() { span.kind { (kind) } " " }
                 a.event href=[&notes.link] { (name) } (notes.chips) " "
                 @if has_payload { details.data {
-                    summary { @if rest.0.is_empty() { "payload" } @else { (rest) } }
+                    summary { @if crate::frame::is_blank(&rest) { "payload" } @else { (rest) } }
                     pre { (clipped(&json::pretty(event.data.as_str()), PAYLOAD_CHARS_MAX)) }
                 } }
             }
             div.by { (notes.by) }
             (notes.errors)
         };
-        let tone = if notes.errors.0.is_empty() { Tone::Plain } else { Tone::Wrong };
+        let tone = if crate::frame::is_blank(&notes.errors) { Tone::Plain } else { Tone::Wrong };
         let direct = self.causes[index].map(|cause| &*self.events[cause]);
         Row {
             cause,
@@ -103,12 +103,6 @@ impl<'a> EventRows<'a> {
             because: direct.map(|cause| format!("{} at {}", step_name(cause.event_type.as_str()), cause.position)),
             ..Row::new(Some(shape), tone, content)
         }
-    }
-
-    /// What the event with this index is called, such as `Timer set PaymentDue`.
-    pub fn name(&self, index: usize) -> String {
-        let Caption { kind, name, .. } = self.caption(index);
-        format!("{kind} {name}").trim_start().to_owned()
     }
 
     fn caption(&self, index: usize) -> Caption {

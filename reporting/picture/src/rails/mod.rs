@@ -9,7 +9,7 @@ mod outline;
 mod tracks;
 
 use dacapo_core::{Position, Timestamp, WallTime};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 pub use self::{
     events::{EventRows, Notes},
@@ -76,7 +76,7 @@ pub struct Row {
     pub tone: Tone,
     /// The row's symbol. It is `None` for a row that the rails only pass by.
     shape: Option<Shape>,
-    content: Markup,
+    content: Html,
     position: Option<Position>,
     /// Its cause in words, for when no rail shows it.
     because: Option<String>,
@@ -84,7 +84,7 @@ pub struct Row {
 
 impl Row {
     /// Creates a row that is not an event.
-    pub fn new(shape: Option<Shape>, tone: Tone, content: Markup) -> Self {
+    pub fn new(shape: Option<Shape>, tone: Tone, content: Html) -> Self {
         Self { tone, shape, content, ..Self::default() }
     }
 }
@@ -95,7 +95,7 @@ pub fn anchor(position: Position) -> String {
 }
 
 /// Draws the rows, and their legend.
-pub fn list(rows: &[Row], order: Order) -> Markup {
+pub fn list(rows: &[Row], order: Order) -> Html {
     let times = rows.iter().filter_map(|row| row.times);
     let began = times.clone().map(|(_, own)| own).min().unwrap_or_default();
     let ended = times.map(|(_, own)| own).max().unwrap_or_default();
@@ -130,7 +130,7 @@ pub fn list(rows: &[Row], order: Order) -> Markup {
     }
 }
 
-fn item(row: &Row, rail: &tracks::Rail, when: Option<Markup>) -> Markup {
+fn item(row: &Row, rail: &tracks::Rail, when: Option<Html>) -> Html {
     let class = match row.tone {
         Tone::Plain => (row.shape == Some(Shape::Awaited)).then_some("awaited"),
         Tone::Dimmed => Some("dimmed"),
@@ -152,7 +152,7 @@ fn item(row: &Row, rail: &tracks::Rail, when: Option<Markup>) -> Markup {
 }
 
 /// Renders a row's time, and the bar from its cause's time. The time is left out if the row before has it, as in one commit.
-fn time_cell((from, own): (u64, u64), former: Option<u64>, (began, ended): (u64, u64), order: Order) -> Markup {
+fn time_cell((from, own): (u64, u64), former: Option<u64>, (began, ended): (u64, u64), order: Order) -> Html {
     // The time from `began` to `ended` takes 96 % of the width. The other 4 % are the least width of a bar.
     let share = |time: u64| time.clamp(began, own).saturating_sub(began) as f64 * 96.0 / (ended - began).max(1) as f64;
     let day = |time: u64| day_and_clock(WallTime(time)).0;

@@ -4,7 +4,7 @@
 //! * A row holds its track until its last effect, which continues in that track. Other effects branch off.
 //! * The number of tracks is limited. A row that finds no free track is drawn beside them, and its effects get no rail.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::{Order, Row, Tone};
 
@@ -31,7 +31,7 @@ pub enum Shape {
 
 /// The picture of a row.
 pub(super) struct Rail {
-    pub(super) picture: Markup,
+    pub(super) picture: Html,
     /// Whether a rail leads to the row.
     pub(super) has_cause: bool,
 }
@@ -63,7 +63,7 @@ pub(super) fn draw(rows: &[Row], order: Order) -> Vec<Rail> {
 }
 
 /// A node by itself, for a legend.
-pub(super) fn sample(shape: Shape, is_wrong: bool) -> Markup {
+pub(super) fn sample(shape: Shape, is_wrong: bool) -> Html {
     html! { svg.rail width="22" height="22" viewBox="-11 -11 22 22" aria-hidden="true" { g.r0 { (node(shape, is_wrong)) } } }
 }
 
@@ -97,7 +97,7 @@ fn assign_tracks(rows: &[Row], tracks_max: usize) -> Vec<RowLayout> {
 }
 
 /// Draws the tracks that pass the row, the rail from its cause, the rail to its effects, and its node.
-fn picture(rows: &[Row], row: &Row, layout: &RowLayout, track_width: i32, tracks: usize) -> Markup {
+fn picture(rows: &[Row], row: &Row, layout: &RowLayout, track_width: i32, tracks: usize) -> Html {
     let x = |track: usize| track_width * track as i32 + track_width / 2;
     let class = |row: &Row| format!("r{}", row.colour % COLOURS);
     html! { svg.rail width=(track_width * tracks as i32) aria-hidden="true" {
@@ -119,7 +119,7 @@ fn picture(rows: &[Row], row: &Row, layout: &RowLayout, track_width: i32, tracks
 }
 
 /// Draws a shape, centred on the origin.
-fn node(shape: Shape, is_wrong: bool) -> Markup {
+fn node(shape: Shape, is_wrong: bool) -> Html {
     html! { @match shape {
         _ if is_wrong => { circle.wrong r="10" {} path.sign d="M0-5V1M0 4.6V5" {} }
         Shape::Event => circle.full r="6.5" {},

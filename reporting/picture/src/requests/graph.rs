@@ -1,7 +1,7 @@
 //! Draws the causation graph of some requests: a tree for each, side by side, with time running down through all.
 
 use dacapo_core::readable::readable;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::Node;
 use crate::{detail::Request, words::clipped};
@@ -22,7 +22,7 @@ struct Layout {
 }
 
 /// Draws the graph twice, for wide and for narrow screens. The stylesheet shows one. In the narrow one the trees overlap.
-pub(super) fn draw(nodes: &[Node<'_>], columns: usize) -> Markup {
+pub(super) fn draw(nodes: &[Node<'_>], columns: usize) -> Html {
     let width = (1_280 / columns).clamp(400, 760);
     html! {
         (Layout { class: "wide", width, pitch: width + 16, indent: 22 }.draw(nodes, columns))
@@ -31,7 +31,7 @@ pub(super) fn draw(nodes: &[Node<'_>], columns: usize) -> Markup {
 }
 
 impl Layout {
-    fn draw(&self, nodes: &[Node<'_>], columns: usize) -> Markup {
+    fn draw(&self, nodes: &[Node<'_>], columns: usize) -> Html {
         let (width, height) = (2 * MARGIN + (columns - 1) * self.pitch + self.width, 2 * MARGIN + nodes.len() * ROW);
         html! {
             svg .(self.class) width=(width) height=(height) viewBox={ "0 0 " (width) " " (height) } role="group" aria-label="Requests and their effects" {
@@ -51,7 +51,7 @@ impl Layout {
         (MARGIN + node.column * self.pitch + node.depth.min(DEPTH_MAX) * self.indent, MARGIN + row * ROW)
     }
 
-    fn node(&self, node: &Node<'_>, row: usize, has_letter: bool) -> Markup {
+    fn node(&self, node: &Node<'_>, row: usize, has_letter: bool) -> Html {
         let ((x, y), width) = (self.origin(node, row), self.width - node.depth.min(DEPTH_MAX) * self.indent);
         let left = if has_letter { 32 } else { 10 };
         // A character is 7.3 pixels wide.
@@ -76,8 +76,8 @@ impl Layout {
     }
 }
 
-pub(super) fn legend() -> Markup {
-    let sign = |inner: Markup| html! { svg width="26" height="14" aria-hidden="true" { (inner) } };
+pub(super) fn legend() -> Html {
+    let sign = |inner: Html| html! { svg width="26" height="14" aria-hidden="true" { (inner) } };
     html! {
         p.legend {
             span.line { (sign(html! { path.edge d="M1 7H25" {} })) "cause" }

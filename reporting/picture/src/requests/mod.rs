@@ -5,7 +5,7 @@ mod graph;
 use std::collections::BTreeMap;
 
 use dacapo_core::{Timestamp, readable::readable};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::{
     detail::{Action, Detail, Kind, Request},
@@ -36,7 +36,7 @@ struct Node<'a> {
 
 /// Renders the section, unless no request has caused anything. The viewer passes the run's URL as `address`, and shows the
 /// `chosen` request. A standalone page passes `None`, and has the graphs of the other requests embedded.
-pub fn section(run: &Run, detail: &Detail, address: Option<&str>, chosen: Option<u64>) -> Option<Markup> {
+pub fn section(run: &Run, detail: &Detail, address: Option<&str>, chosen: Option<u64>) -> Option<Html> {
     let (requests, replies) = (detail.requests(&run.records), detail.replies());
     let notes: Vec<_> = detail.actions.iter().filter(|it| it.kind == Kind::Note).collect();
     // The requests that are drawn at once: the chosen one, or else those that the story mentions.
@@ -74,12 +74,12 @@ pub fn section(run: &Run, detail: &Detail, address: Option<&str>, chosen: Option
 }
 
 /// Renders the button that leads from the verdict to the section.
-pub fn link() -> Markup {
+pub fn link() -> Html {
     html! { p.actions { a.button.to-requests href="#requests" { "What the requests did" } } }
 }
 
 /// Draws the graph and the timeline of `requests`. Routine actions, and the rest of a long request, are only listed below.
-fn draw(requests: &[&Request<'_>], replies: &BTreeMap<u64, &Action>) -> Markup {
+fn draw(requests: &[&Request<'_>], replies: &BTreeMap<u64, &Action>) -> Html {
     let (mut nodes, mut folded) = (Vec::<Node<'_>>::new(), Vec::new());
     for (column, request) in requests.iter().enumerate() {
         let root = nodes.len();
@@ -128,7 +128,7 @@ fn draw(requests: &[&Request<'_>], replies: &BTreeMap<u64, &Action>) -> Markup {
 }
 
 /// A bar for each node, from its start to its reply.
-fn timeline(nodes: &[Node<'_>], has_letters: bool) -> Markup {
+fn timeline(nodes: &[Node<'_>], has_letters: bool) -> Html {
     let begin = nodes.iter().map(|node| node.times().0.0).min().unwrap_or_default();
     let whole = nodes.iter().map(|node| node.times().1.0 - begin).max().unwrap_or_default().max(1);
     // The picture is 1,000 units wide, of which a few are kept for the least width of a bar.
@@ -185,7 +185,7 @@ impl Node<'_> {
     }
 
     fn details(&self) -> String {
-        let place = self.action.map(Action::place).unwrap_or_default();
+        let place = self.action.map_or_default(Action::place);
         let guess = if self.is_guess() { "That it belongs to this request is a guess." } else { "" };
         let when = format!("{} at {}\n{place}", self.actor(), self.times().0);
         let parts = [&self.name(usize::MAX), &*readable(self.result()), when.trim(), guess];

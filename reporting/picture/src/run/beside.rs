@@ -59,7 +59,7 @@ impl Beside {
         let later = known.iter().flat_map(|states| states.keys().copied()).filter(|step| *step > from);
         let steps: BTreeSet<u64> = later.chain([from]).collect();
         let side = |run: usize, step: u64| {
-            let (log, node) = known[run].range(..=step).next_back().map(|(_, state)| *state).unwrap_or_default();
+            let (log, node) = known[run].range(..=step).next_back().map_or_default(|(_, state)| *state);
             let index = usize::try_from(step.saturating_sub(1)).ok();
             let at = index.and_then(|index| runs[run].get(index)).map(|record| record.at);
             Side { at, log, node }

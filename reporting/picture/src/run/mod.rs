@@ -39,7 +39,7 @@ pub use deliveries::{Delivery, deliveries};
 pub use knew::{Knew, Known};
 pub use messages::{Fate, Message, messages};
 pub use moment::Moment;
-pub use owners::{Owner, owners};
+pub use owners::Owner;
 pub(crate) use rows::service_of;
 pub use rows::{Life, Open, Row, RowKind, Rows, lanes};
 
@@ -108,8 +108,8 @@ pub struct Violation {
     pub property: String,
     /// The sentence that states the property.
     pub sentence: String,
-    /// Who did what: what was [seen](Self::seen), and below it the [story](Self::story) and the
-    /// [timeline](Self::timeline), if there are any.
+    /// Who did what: what was [seen](Self::seen), and below it the story and the
+    /// timeline, if there are any.
     pub message: String,
     /// The step at which it was seen, or 0 for the end of the run.
     pub step: u64,
@@ -125,7 +125,7 @@ const TIMELINE_HEADER: &str = "\n\nRequests and faults:\n";
 
 impl Violation {
     /// Adds the story to the message, one sentence per line.
-    pub fn tell(&mut self, story: &[String]) {
+    pub fn add_story(&mut self, story: &[String]) {
         if !story.is_empty() {
             self.message = [self.seen(), STORY_HEADER, &story.join("\n")].concat();
         }
@@ -145,17 +145,17 @@ impl Violation {
     }
 
     /// What led to it, in sentences.
-    pub fn story(&self) -> Vec<&str> {
+    pub(crate) fn story(&self) -> Vec<&str> {
         self.before_timeline().rsplit_once(STORY_HEADER).map_or_else(Vec::new, |(_, story)| story.lines().collect())
     }
 
     /// Returns the requests and faults of the run. It is empty if the story already describes them.
-    pub fn timeline(&self) -> Vec<&str> {
+    pub(crate) fn timeline(&self) -> Vec<&str> {
         self.message.rsplit_once(TIMELINE_HEADER).map_or_else(Vec::new, |(_, timeline)| timeline.lines().collect())
     }
 
     /// Whether its sentence says more than its name.
-    pub fn has_sentence(&self) -> bool {
+    pub(crate) fn has_sentence(&self) -> bool {
         crate::words::says_more(&self.sentence, &self.property)
     }
 

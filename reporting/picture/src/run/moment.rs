@@ -33,7 +33,7 @@ struct KeyHistory(Vec<(u64, Known)>);
 
 impl KeyHistory {
     fn as_of(&self, step: u64) -> Known {
-        self.0.iter().rfind(|(since, _)| *since <= step).map(|(_, known)| *known).unwrap_or_default()
+        self.0.iter().rfind(|(since, _)| *since <= step).map_or_default(|(_, known)| *known)
     }
 }
 
@@ -93,9 +93,7 @@ impl Moment {
             open: rows.open.iter().filter(open).cloned().collect(),
             knew: knew
                 .into_iter()
-                .map(|(key, known)| {
-                    (key.clone(), known, log.get(key).map(|history| history.as_of(step)).unwrap_or_default())
-                })
+                .map(|(key, known)| (key.clone(), known, log.get(key).map_or_default(|history| history.as_of(step))))
                 .collect(),
             last: last_own_step,
         }

@@ -29,7 +29,7 @@ pub struct Owner {
 }
 
 /// Returns the owners of each of `keys`, in the order of the steps.
-pub fn owners(records: &[Record], messages: &[Message], keys: &[Key]) -> Vec<Owner> {
+pub(crate) fn owners(records: &[Record], messages: &[Message], keys: &[Key]) -> Vec<Owner> {
     let last = records.last().map_or(0, |record| record.step);
     let mut leader = None;
     let mut owned: BTreeMap<(NodeName, &Key), Owner> = BTreeMap::new();

@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 
 use dacapo_core::finding::{Diagnosis, Line, Source, outermost};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::with_code;
 
 /// Renders a table of the comparisons among `lines`.
-pub(super) fn comparisons(lines: &[Line]) -> Markup {
+pub(super) fn comparisons(lines: &[Line]) -> Html {
     html! { table.compared {
         thead { tr { th { "What" } th { "Expected" } th { "Actual" } } }
         tbody { @for comparison in lines.iter().filter_map(|line| line.comparison.as_ref()) { tr data-line {
@@ -20,7 +20,7 @@ pub(super) fn comparisons(lines: &[Line]) -> Markup {
 }
 
 /// Renders the deciding source lines with their surroundings. Lines whose surroundings touch share one excerpt.
-pub(super) fn excerpts(story: &[Line]) -> Markup {
+pub(super) fn excerpts(story: &[Line]) -> Html {
     let diagnosis = Diagnosis::of_story(story, None);
     let mut places: Vec<&Source> = diagnosis.sources.iter().map(outermost).collect();
     places.sort_by_key(|place| (&place.path, place.line));
@@ -30,7 +30,7 @@ pub(super) fn excerpts(story: &[Line]) -> Markup {
     html! { @for near in places.chunk_by(touch) { (excerpt(near, &diagnosis)) } }
 }
 
-fn excerpt(places: &[&Source], diagnosis: &Diagnosis) -> Markup {
+fn excerpt(places: &[&Source], diagnosis: &Diagnosis) -> Html {
     let lines: BTreeMap<u32, &str> = places.iter().flat_map(|place| place.excerpt()).collect();
     let indentation = lines.values().filter_map(|text| text.find(|letter| letter != ' ')).min().unwrap_or_default();
     html! { figure.excerpt {

@@ -1,6 +1,6 @@
 //! Parses stories of which only the text is known, as in the runs and journals of earlier releases.
 
-use dacapo_core::finding::{self, Line, LineKind};
+use dacapo_core::finding::{Line, LineKind};
 
 /// Reads the kinds of lines from their indentation and first words.
 pub fn lines_of(texts: &[impl AsRef<str>], is_trial: bool) -> Vec<Line> {
@@ -17,11 +17,6 @@ pub fn lines_of(texts: &[impl AsRef<str>], is_trial: bool) -> Vec<Line> {
         line.kind = LineKind::Step;
     }
     lines
-}
-
-/// Joins the line of a trial's request with the line that says what was done to it, which are stored separately.
-pub fn whole_sentences(lines: &[impl AsRef<str>]) -> Vec<String> {
-    finding::whole_sentences(&lines_of(lines, false)).iter().map(Line::to_string).collect()
 }
 
 fn parse_line(text: &str) -> Line {

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use dacapo_picture::words::lasting;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::elements::{Pages, share};
 use crate::{
@@ -16,7 +16,7 @@ use crate::{
 const ROWS_MAX: usize = 100;
 
 /// Renders the comparison, or nothing if the workflow has the usual variant.
-pub(super) fn section(pages: &Pages<'_>, workflow: &Workflow, beginning: &Beginning) -> Markup {
+pub(super) fn section(pages: &Pages<'_>, workflow: &Workflow, beginning: &Beginning) -> Html {
     let row = beginning.usual();
     let usual = row.example();
     if usual.variant == workflow.variant {
@@ -61,7 +61,7 @@ fn merge_steps<'a>(own: &'a Workflow, usual: &'a Workflow) -> Vec<&'a str> {
     names
 }
 
-fn cell(pages: &Pages<'_>, workflow: &Workflow, name: &str) -> Markup {
+fn cell(pages: &Pages<'_>, workflow: &Workflow, name: &str) -> Html {
     let mut occurrences = workflow.steps.iter().zip(&workflow.events).filter(|(step, _)| step.name == name);
     let Some((_, event)) = occurrences.next() else { return html! { "–" } };
     let times = 1 + occurrences.count();

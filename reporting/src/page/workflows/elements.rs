@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use dacapo_core::workflow::Variant;
 use dacapo_picture::words::{count, grouped, shortened};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::{
     ask::Ask,
@@ -39,12 +39,12 @@ impl Pages<'_> {
     }
 
     /// Renders a link to a workflow, labelled with its key.
-    pub(super) fn workflow(&self, workflow: &Workflow) -> Markup {
+    pub(super) fn workflow(&self, workflow: &Workflow) -> Html {
         let key = &workflow.key;
         html! { a.mono href=(self.workflow_link(workflow)) title=(key) { (shortened(key.as_str(), 30)) } }
     }
 
-    pub(super) fn heading(&self, placeholder: &str) -> Markup {
+    pub(super) fn heading(&self, placeholder: &str) -> Html {
         html! { div.heading {
             h1 { "Workflows" }
             form.within method="get" action=(self.context.link(&["workflow"])) {
@@ -55,28 +55,28 @@ impl Pages<'_> {
         } }
     }
 
-    pub(super) fn no_campaign() -> Markup {
+    pub(super) fn no_campaign() -> Html {
         html! {
             p.empty { "No campaign is known. " code { "dacapo sim" } " writes " code { ".dacapo/variants.json" } ". Start the viewer in that directory, or with " code { "--variants FILE" } "." }
         }
     }
 
-    pub(super) fn compared_with(&self) -> Markup {
+    pub(super) fn compared_with(&self) -> Html {
         html! { p.faint { "Compared with " (count(self.campaigns.seeds, "seed", "seeds")) " of " code { (self.campaigns.files.join(", ")) } "." } }
     }
 
-    pub(super) fn crumbs(&self, what: &str) -> Markup {
+    pub(super) fn crumbs(&self, what: &str) -> Html {
         html! { p.crumbs { a href=(self.link(&["workflows"], &[])) { "Workflows" } " › " (what) } }
     }
 
     /// Returns the rows of the requested page, and the links to the previous and next pages.
-    pub(super) fn paginate<'r, T>(&self, path: &[&str], all: &'r [T]) -> (&'r [T], Markup) {
+    pub(super) fn paginate<'r, T>(&self, path: &[&str], all: &'r [T]) -> (&'r [T], Html) {
         let (range, navigation) = self.page_range(path, all.len());
         (&all[range], navigation)
     }
 
     /// Like `paginate`, but returns the rows' indices in a list of `total` rows.
-    pub(super) fn page_range(&self, path: &[&str], total: usize) -> (Range<usize>, Markup) {
+    pub(super) fn page_range(&self, path: &[&str], total: usize) -> (Range<usize>, Html) {
         let last_page = total.saturating_sub(1) / ROWS_PER_PAGE;
         let number = self.ask.get("page").and_then(|text| text.parse().ok()).unwrap_or(0_usize).min(last_page);
         let (from, to) = (number * ROWS_PER_PAGE, total.min((number + 1) * ROWS_PER_PAGE));
@@ -93,7 +93,7 @@ impl Pages<'_> {
     }
 
     /// Says whether a campaign has reached the workflow's variant, with the command that replays it or the nearest one.
-    pub(super) fn simulation_card(&self, workflow: &Workflow) -> Markup {
+    pub(super) fn simulation_card(&self, workflow: &Workflow) -> Html {
         // There is no card without a campaign's file, or for a workflow that has not ended: campaigns record only endings.
         html! { @match self.campaigns.judge(workflow) {
             Coverage::Unknown | Coverage::NotEnded => {}
@@ -140,12 +140,12 @@ fn last_step(workflow: &Workflow) -> &str {
 }
 
 /// Renders a chip for a workflow that waits or has failed. Only `Completed` and `Unknown`, the two lowest states, get none.
-pub(super) fn state_chip(progress: Progress) -> Markup {
+pub(super) fn state_chip(progress: Progress) -> Html {
     html! { @if progress > Progress::Unknown { (state::chip(progress)) } }
 }
 
 /// Renders the steps of `row` in one line, and marks those that the usual variant lacks.
-pub(super) fn steps(row: &Row, usual: &Row) -> Markup {
+pub(super) fn steps(row: &Row, usual: &Row) -> Html {
     let names = row.example().path();
     html! { ol.path {
         @for (name, is_repeated) in names.iter().take(STEPS_MAX) {
@@ -171,19 +171,19 @@ pub(super) fn percent(part: u64, all: u64) -> String {
 }
 
 /// Renders the command that replays a run, with a button that copies it.
-pub(super) fn command(replay: &str) -> Markup {
+pub(super) fn command(replay: &str) -> Html {
     copyable(replay, "Replay command")
 }
 
 /// Renders a command with a button that copies it.
-pub(crate) fn copyable(command: &str, what: &str) -> Markup {
+pub(crate) fn copyable(command: &str, what: &str) -> Html {
     html! { div.command-line {
         code { (command) }
         button type="button" data-copy=(command) data-what=(what) hidden { "Copy" }
     } }
 }
 
-fn difference(nearest: &Variant, own: &Variant) -> Markup {
+fn difference(nearest: &Variant, own: &Variant) -> Html {
     let differences = [
         ("lacks", own.steps.difference(&nearest.steps)),
         ("also has", nearest.steps.difference(&own.steps)),

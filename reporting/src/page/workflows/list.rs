@@ -1,7 +1,7 @@
 //! `/workflows`: lists the variants of guessed workflows, grouped by their *beginning*, which is their first step.
 
 use dacapo_picture::words::{count, grouped, lasting};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::elements::{Pages, share, state_chip, steps, title};
 use crate::{
@@ -105,7 +105,7 @@ pub(crate) fn show(context: &mut PageContext<'_>, campaigns: &Campaigns, ask: &A
 }
 
 /// Says that the grouping is a guess, and offers a declaration if one holds for these workflows.
-fn guess_card(context: &PageContext<'_>, counts: &WorkflowCounts) -> Markup {
+fn guess_card(context: &PageContext<'_>, counts: &WorkflowCounts) -> Html {
     let file = html! { code { "invariants.lua" } ", and start the viewer in that directory, or with " code { "--invariants FILE" } };
     html! { div.card #guess {
         h3 { "This grouping is a guess" }
@@ -132,7 +132,7 @@ fn example_key(counts: &WorkflowCounts) -> String {
 }
 
 /// Renders the tabs with their counts. "Never simulated" is offered only on a live log, and counted only if a campaign is known.
-fn tabs(pages: &Pages<'_>, counts: &WorkflowCounts, asked: &str) -> Markup {
+fn tabs(pages: &Pages<'_>, counts: &WorkflowCounts, asked: &str) -> Html {
     html! { nav.tabs aria-label="Lists" {
         @for (number, tab) in (1..).zip(&TABS).filter(|(_, tab)| pages.context.live || tab.parameter != NEVER_SIMULATED) {
             @let rows = counts.rows().filter(|(beginning, row)| (tab.lists)(pages.campaigns, beginning, row));
@@ -148,7 +148,7 @@ fn tabs(pages: &Pages<'_>, counts: &WorkflowCounts, asked: &str) -> Markup {
     } }
 }
 
-fn stuck_cards(pages: &Pages<'_>, counts: &WorkflowCounts) -> Markup {
+fn stuck_cards(pages: &Pages<'_>, counts: &WorkflowCounts) -> Html {
     html! { div.cards { @for (_, row) in counts.rows().filter(|(_, row)| row.is_stuck()).take(CARDS_MAX) { div.card.bad {
         h3 {
             (count(row.workflows.len() as u64, "workflow is", "workflows are")) " stuck: "
@@ -159,7 +159,7 @@ fn stuck_cards(pages: &Pages<'_>, counts: &WorkflowCounts) -> Markup {
     } } } }
 }
 
-fn examples(pages: &Pages<'_>, row: &Row) -> Markup {
+fn examples(pages: &Pages<'_>, row: &Row) -> Html {
     html! { p.examples {
         @for workflow in row.workflows.iter().take(NAMED_MAX) { (pages.workflow(workflow)) " " }
         @if row.workflows.len() > NAMED_MAX { a href=(pages.variant_link(row)) { "and " (grouped((row.workflows.len() - NAMED_MAX) as u64)) " more" } }
@@ -167,7 +167,7 @@ fn examples(pages: &Pages<'_>, row: &Row) -> Markup {
 }
 
 /// Renders the table for `rows`, which all have the same beginning.
-fn table(pages: &Pages<'_>, rows: &[(&Beginning, &Row)]) -> Markup {
+fn table(pages: &Pages<'_>, rows: &[(&Beginning, &Row)]) -> Html {
     let beginning = rows[0].0;
     html! { section {
         h2 {
@@ -185,7 +185,7 @@ fn table(pages: &Pages<'_>, rows: &[(&Beginning, &Row)]) -> Markup {
     } }
 }
 
-fn table_row(pages: &Pages<'_>, beginning: &Beginning, row: &Row) -> Markup {
+fn table_row(pages: &Pages<'_>, beginning: &Beginning, row: &Row) -> Html {
     let (usual, link) = (beginning.usual(), pages.variant_link(row));
     let (median_us, longest_us) = row.durations_us();
     html! { tr data-p=(row.example().first().position) {

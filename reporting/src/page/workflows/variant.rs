@@ -4,7 +4,7 @@ use dacapo_picture::{
     frame::figure,
     words::{grouped, lasting},
 };
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::elements::{Pages, share, state_chip, steps, title};
 use crate::{
@@ -24,7 +24,7 @@ pub(crate) fn show(
     campaigns: &Campaigns,
     id: &str,
     ask: &Ask,
-) -> Result<Markup, PageError> {
+) -> Result<Html, PageError> {
     let span = span::parse(context, ask)?;
     let counts = WorkflowCounts::of(context.log, &context.standing, span, None)?;
     let pages = Pages { context, ask, campaigns };
@@ -42,7 +42,7 @@ pub(crate) fn show(
     Ok(frame::page(context, &Head::at(Here::Workflows, &title), &body))
 }
 
-fn facts(pages: &Pages<'_>, beginning: &Beginning, row: &Row) -> Markup {
+fn facts(pages: &Pages<'_>, beginning: &Beginning, row: &Row) -> Html {
     let (median_us, longest_us) = row.durations_us();
     html! {
         (steps(row, beginning.usual()))
@@ -58,7 +58,7 @@ fn facts(pages: &Pages<'_>, beginning: &Beginning, row: &Row) -> Markup {
     }
 }
 
-fn examples(pages: &Pages<'_>, beginning: &Beginning, row: &Row) -> Markup {
+fn examples(pages: &Pages<'_>, beginning: &Beginning, row: &Row) -> Html {
     let newest_first: Vec<_> = row.workflows.iter().rev().collect();
     let (shown, other_pages) = pages.paginate(&["variant", &row.id()], &newest_first);
     let is_unusual = row.example().variant != beginning.usual().example().variant;

@@ -35,7 +35,7 @@ use dacapo_core::{Event, EventType};
 pub use self::{
     answered::{AnsweredRequest, RecordedRequest},
     closures::{RuleArguments, RuleId, RuleStates, RuleType},
-    outcome::{Lookup, RuleTally, RuleVerdict, Ruling, Skip},
+    outcome::{Lookup, RuleOutcome, RuleTally, RuleVerdict, Skip},
     request::{Need, RuleRequest},
     route::RoutePattern,
     search::Window,

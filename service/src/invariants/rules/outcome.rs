@@ -20,7 +20,7 @@ use crate::invariants::{Declaration, Memory, Objection, Observed};
 #[doc(hidden)]
 #[derive(Debug, Clone)]
 #[non_exhaustive]
-pub struct Ruling {
+pub struct RuleOutcome {
     pub declaration: usize,
     /// The index of the rule in its declaration.
     pub rule: usize,
@@ -108,7 +108,7 @@ impl From<Skip> for Objection {
     }
 }
 
-impl Ruling {
+impl RuleOutcome {
     #[must_use]
     pub fn skipped(self, why: Skip) -> Self {
         Self { verdict: RuleVerdict::Skipped(why), ..self }
@@ -116,7 +116,7 @@ impl Ruling {
 }
 
 impl RuleTally {
-    pub fn count(&mut self, outcome: &Ruling) {
+    pub fn count(&mut self, outcome: &RuleOutcome) {
         match outcome.verdict {
             RuleVerdict::Skipped(why) => *self.skipped.entry(why).or_default() += 1,
             RuleVerdict::Kept | RuleVerdict::Broken(_) => self.judged += 1,
@@ -152,7 +152,7 @@ impl RuleRunner<'_> {
         rule: usize,
         event: &Observed<'_>,
         time: Option<WallTime>,
-    ) -> Ruling {
+    ) -> RuleOutcome {
         let Subject::Events(_, function) = &self.declaration.rules[rule].subject else {
             unreachable!("only a rule of events takes one");
         };
@@ -165,12 +165,12 @@ impl RuleRunner<'_> {
             (Some(why), _) => RuleVerdict::Skipped(why),
             (None, result) => result.map_or_else(RuleVerdict::Broken, |()| RuleVerdict::Kept),
         };
-        Ruling { lookups, ..self.outcome(rule, id, verdict) }
+        RuleOutcome { lookups, ..self.outcome(rule, id, verdict) }
     }
 
-    pub(in crate::invariants) fn outcome(&self, rule: usize, id: String, verdict: RuleVerdict) -> Ruling {
+    pub(in crate::invariants) fn outcome(&self, rule: usize, id: String, verdict: RuleVerdict) -> RuleOutcome {
         let (lookups, named_types) = Default::default();
-        Ruling { declaration: self.index, rule, id, verdict, lookups, request: None, named_types }
+        RuleOutcome { declaration: self.index, rule, id, verdict, lookups, request: None, named_types }
     }
 
     /// Returns the index of the most specific rule for a request, and the values of its placeholders.
@@ -193,7 +193,7 @@ impl RuleRunner<'_> {
         memory: &mut dyn Memory,
         (rule, ids): (usize, Vec<String>),
         ways: &[Arc<AnsweredRequest>],
-    ) -> Option<Ruling> {
+    ) -> Option<RuleOutcome> {
         let mut rulings = ways.iter().map(|way| self.judge_way(memory, rule, ids.clone(), way));
         let first = rulings.next()?;
         if !matches!(first.verdict, RuleVerdict::Broken(_)) {
@@ -203,10 +203,16 @@ impl RuleRunner<'_> {
     }
 
     /// Runs a rule of a route for one way. `ids` are the values of the route's placeholders.
-    fn judge_way(&self, memory: &mut dyn Memory, rule: usize, ids: Vec<String>, way: &Arc<AnsweredRequest>) -> Ruling {
+    fn judge_way(
+        &self,
+        memory: &mut dyn Memory,
+        rule: usize,
+        ids: Vec<String>,
+        way: &Arc<AnsweredRequest>,
+    ) -> RuleOutcome {
         let first_key = way.events.first().map(|event| event.key.to_string());
         let id = first_key.unwrap_or_else(|| format!("{} {}", way.method, way.path()));
-        let mut outcome = Ruling { request: Some(Arc::clone(way)), ..self.outcome(rule, id, RuleVerdict::Kept) };
+        let mut outcome = RuleOutcome { request: Some(Arc::clone(way)), ..self.outcome(rule, id, RuleVerdict::Kept) };
         if let Some(why) = way.unreadable {
             return outcome.skipped(why);
         }
@@ -241,7 +247,7 @@ impl RuleRunner<'_> {
         if let Some(first) = finding.lookups.first() {
             outcome.id.clone_from(&first.id);
         }
-        Ruling { lookups: finding.lookups, ..outcome }
+        RuleOutcome { lookups: finding.lookups, ..outcome }
     }
 
     /// Returns the events of a request, in the form that the script gives them.

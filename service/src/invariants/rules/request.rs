@@ -217,7 +217,7 @@ impl<'a> RuleRequest<'a> {
         }
         let another = if none_fits { "" } else { "another " };
         let emitted = format_events(self.events.iter());
-        let on_key = key.map(|key| format!(" on {key}")).unwrap_or_default();
+        let on_key = key.map_or_default(|key| format!(" on {key}"));
         Err(format!("it must emit {another}{event_type}{on_key}, and emits {emitted}").into())
     }
 

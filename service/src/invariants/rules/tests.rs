@@ -5,7 +5,7 @@ use std::sync::Arc;
 use dacapo_core::{Event, Position};
 use serde_json::Value;
 
-use super::{AnsweredRequest, RecordedRequest, RoutePattern, RuleVerdict, Ruling, Window, difference::Difference};
+use super::{AnsweredRequest, RecordedRequest, RoutePattern, RuleOutcome, RuleVerdict, Window, difference::Difference};
 use crate::invariants::{Declarations, Evaluator, InMemory, prelude::*, tests::event};
 
 #[derive(Serialize, Deserialize)]
@@ -79,7 +79,7 @@ fn folded(evaluator: &mut Evaluator, log: &[Arc<Event>]) -> InMemory {
     memory
 }
 
-fn said(rulings: &[Ruling]) -> String {
+fn said(rulings: &[RuleOutcome]) -> String {
     let words = rulings.iter().map(|outcome| match &outcome.verdict {
         RuleVerdict::Kept => "kept".to_owned(),
         RuleVerdict::Skipped(why) => format!("{why:?}"),

@@ -259,7 +259,7 @@ pub(super) fn bus(lua: &Lua, host: &Host) -> mlua::Result<Table> {
 }
 
 /// The prefix of the reason with which a handler asks to be called later.
-pub const LATER: &str = "later: ";
+pub(crate) const LATER: &str = "later: ";
 
 type Handlers = BTreeMap<EventType, Handler>;
 

@@ -20,7 +20,7 @@ use dacapo_core::{Data, EventType, Key};
 use mlua::{Error, Function, Lua, MultiValue, Table, Value as LuaValue};
 use serde_json::Value;
 
-pub use self::bus::LATER;
+pub(crate) use self::bus::LATER;
 pub(super) use self::redis::{EVENTS_OF, KEYS_OF};
 use super::{
     caller::Caller,

@@ -59,7 +59,6 @@ impl LuaWorkload {
     }
 
     /// Returns the function of `bus:invariant` or `bus:at_the_end` with this name, for one run.
-    #[doc(hidden)]
     pub fn audited(&self, name: &str) -> AuditedFunction {
         let (workload, facts) = (self.for_one_run(), self.facts());
         let variables = facts.watch_variables(&invariant_label(name), &workload.vm);
@@ -171,7 +170,6 @@ fn function_groups(vm: &Vm, words: &Words) -> (Variables, Vec<FunctionGroup>) {
 }
 
 /// An invariant that is one function, with its own interpreter. It records what the function reads of events.
-#[doc(hidden)]
 pub struct AuditedFunction {
     name: String,
     workload: LuaWorkload,

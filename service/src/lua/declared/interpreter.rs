@@ -40,7 +40,6 @@ pub(super) const STATE: &str = "state";
 
 impl LuaWorkload {
     /// Returns the script's `bus:workflow`s, and its `bus:invariant`s with a table. Each result has its own interpreter.
-    #[doc(hidden)]
     pub fn declarations(&self) -> Declarations {
         let (script, limits) = (self.script.clone(), self.settings.limits.clone());
         let shared = Arc::new(Shared { script, limits, facts: self.facts(), loaded: Mutex::default() });
@@ -388,7 +387,7 @@ fn guard_forgotten(
 /// Ends a call that has used partial tables, and records the forgotten values that it has read.
 pub(super) fn end_call(partial: Option<&PartialTables>, event: &Observed<'_>, has_lent_state: bool) {
     let partial = partial.filter(|_| has_lent_state || !event.forgotten.is_empty());
-    for index in partial.map(PartialTables::end).unwrap_or_default() {
+    for index in partial.map_or_default(PartialTables::end) {
         event.record_read(index);
     }
 }

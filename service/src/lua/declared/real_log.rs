@@ -7,7 +7,6 @@ use crate::{
 
 impl LuaWorkload {
     /// Loads any workload, or a file with invariants alone. Its requests and mocks do not matter.
-    #[doc(hidden)]
     pub fn for_real_log(script: &Script, settings: &LuaSettings) -> Result<Self, ScriptError> {
         // Beside a file with other invariants, `invariants.lua` is not meant.
         let alone = Self::of_script(script, settings)?;
@@ -15,13 +14,11 @@ impl LuaWorkload {
     }
 
     /// Returns the declarations that can judge a real log, and the names of the other invariants.
-    #[doc(hidden)]
     pub fn of_real_log(&self) -> (Declarations, Vec<String>) {
         (self.declarations(), [self.names(), self.endings()].concat())
     }
 
     /// The name and the text of the script, and of each module that it may require.
-    #[doc(hidden)]
     pub fn sources(&self) -> Vec<(String, &str)> {
         let (script, facts) = (&self.script, self.facts());
         let mut sources = vec![(script.file().to_owned(), script.text())];

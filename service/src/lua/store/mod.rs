@@ -125,7 +125,6 @@ pub trait StateStore: Send + Sync {
 
     /// Saves a change, and erases all traces of the values that it replaces. Returns whether the store can do that. If an event
     /// is given, it replaces the checkpoint.
-    #[doc(hidden)]
     fn overwrite(&self, change: Change, event: Option<&Event>) -> bool {
         let _ = (change, event);
         false
@@ -181,7 +180,7 @@ impl StateAt {
     }
 
     /// Opens the store; for `rediss://`, the certificates in this file are trusted besides the system's.
-    pub fn open_trusting(
+    pub(crate) fn open_trusting(
         &self,
         service: &str,
         instance: &str,

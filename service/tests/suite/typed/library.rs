@@ -6,7 +6,7 @@ use dacapo_service::{Key, typed::prelude::*};
 
 pub(crate) use self::{LoanEvent::*, MemberEvent::*};
 
-pub(crate) const DAY: Duration = Duration::from_secs(86_400);
+pub(crate) const DAY: Duration = Duration::from_hours(24);
 
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) enum MemberEvent {

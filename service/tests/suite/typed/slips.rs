@@ -1,6 +1,10 @@
 //! The slips that the trait `Service` lets pass are errors of the compiler.
 
-use std::{env, fs, path::PathBuf, process::Command};
+use std::{
+    env, fs,
+    path::{Path, PathBuf},
+    process::Command,
+};
 
 use dacapo_testkit::Scratch;
 
@@ -22,14 +26,24 @@ const SOURCE: &str = "
         step.emit(&stock, StockEvent::Reserved(2));
     }";
 
-/// The newest build of the library beside this test.
+/// The folders in which cargo has left what it compiled, one for each build of each package. This test lies in one.
+fn outputs() -> Vec<PathBuf> {
+    let this = env::current_exe().expect("is known");
+    let packages = listed(this.ancestors().nth(4).expect("lies in build/PACKAGE/HASH/out"));
+    packages.iter().flat_map(|package| listed(package)).map(|build| build.join("out")).collect()
+}
+
+fn listed(folder: &Path) -> Vec<PathBuf> {
+    fs::read_dir(folder).into_iter().flatten().flatten().map(|entry| entry.path()).collect()
+}
+
+/// The metadata of the newest build of the library.
 fn library() -> PathBuf {
-    let directory = env::current_exe().expect("is known").with_file_name("");
-    let mut builds: Vec<_> = fs::read_dir(directory).expect("can be listed").flatten().collect();
-    builds.retain(|file| file.file_name().to_string_lossy().starts_with("libdacapo_service-"));
-    builds.retain(|file| file.path().extension().is_some_and(|extension| extension == "rlib"));
+    let mut builds: Vec<_> = outputs().iter().flat_map(|folder| listed(folder)).collect();
+    builds.retain(|file| file.file_name().is_some_and(|name| name.to_string_lossy().starts_with("libdacapo_service-")));
+    builds.retain(|file| file.extension().is_some_and(|extension| extension == "rlib"));
     builds.sort_by_key(|file| file.metadata().and_then(|file| file.modified()).ok());
-    builds.pop().expect("this test is linked with it").path()
+    builds.pop().expect("this test is linked with it").with_extension("rmeta")
 }
 
 fn errors_of(source: &str) -> String {
@@ -37,7 +51,8 @@ fn errors_of(source: &str) -> String {
     fs::write(scratch.join("slip.rs"), source).expect("can be written");
     let mut compiler = Command::new(env::var_os("RUSTC").unwrap_or_else(|| "rustc".into()));
     compiler.args(["--edition=2024", "--crate-type=lib", "--emit=metadata", "-Awarnings", "--out-dir"]);
-    compiler.arg(scratch.path()).arg(scratch.join("slip.rs")).arg("-L").arg(library.with_file_name(""));
+    compiler.arg(scratch.path()).arg(scratch.join("slip.rs"));
+    compiler.args(outputs().iter().map(|folder| format!("-Ldependency={}", folder.display())));
     compiler.arg(format!("--extern=dacapo_service={}", library.display()));
     String::from_utf8_lossy(&compiler.output().expect("the compiler starts").stderr).into_owned()
 }

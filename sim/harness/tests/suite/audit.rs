@@ -11,10 +11,10 @@ use std::{
 use dacapo_core::{NodeName, Timestamp, digest::digest_of, trace::What};
 use dacapo_harness::{
     Engine, Outcome, Plan, PlanError, RunOptions, Runner,
-    campaign::result::run_plan,
-    report::Telling,
-    simulation::{Check, CheckError, Checked, Environment, Faults, seeds},
-    verify::Calls,
+    campaigns::result::run_plan,
+    entry::simulation::{Check, CheckError, Checked, Environment, Faults, seeds},
+    findings::report::Thoroughness,
+    runs::run::calls::Calls,
 };
 use dacapo_properties::Scenario;
 
@@ -75,7 +75,7 @@ fn check(runner: &Leaking, is_strict: bool) -> Result<Checked, CheckError> {
         engine_of: &|_| Engine::default(),
         demands: &demands,
         shrink_within: Duration::ZERO,
-        extent: &|_, _| dacapo_harness::campaign::extent::Extent::default(),
+        extent: &|_, _| dacapo_harness::campaigns::extent::Extent::default(),
         jobs: 1,
         twice: false,
         regressions: None,
@@ -87,7 +87,7 @@ fn check(runner: &Leaking, is_strict: bool) -> Result<Checked, CheckError> {
 /// The warning of a plan that is run twice, up to a step.
 fn warning(runner: &Leaking, until: Option<u64>) -> Option<String> {
     let plan = Plan::draw(&runner.counters, 1, &profile(Faults::calm()));
-    let ran = run_plan(runner, &plan, true, Telling::Brief, &RunOptions { until, ..RunOptions::default() });
+    let ran = run_plan(runner, &plan, true, Thoroughness::Brief, &RunOptions { until, ..RunOptions::default() });
     let ran = ran.expect("the plan is right");
     assert!(ran.result.failure.is_none());
     ran.result.calls_differ().map(str::to_owned)

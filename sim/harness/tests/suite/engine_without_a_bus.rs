@@ -4,14 +4,14 @@ use std::{collections::BTreeMap, time::Duration};
 
 use dacapo_core::{NodeName, ServiceName, Timestamp, trace::What};
 use dacapo_harness::{
-    Carried, Engine, Family, Harm, Outcome, Plan, PlanError, Profile, RunOptions, Runner, ShrinkOptions, Trigger, cast,
-    engine::{
-        pending_operations::{Next, PendingOperations},
-        phases::simulator,
+    Carried, Engine, Family, Harm, Outcome, Plan, PlanError, Profile, RunOptions, Runner, ShrinkOptions, Trigger,
+    basics::cast::{self, simulator::simulator},
+    campaigns::shrink::shrink,
+    entry::simulation::{Check, Demands, Environment, Faults, Seen, Shape, promise, seeds, situation},
+    runs::{
+        engine::pending_operations::{Next, PendingOperations},
+        recorder::Recorder,
     },
-    recorder::Recorder,
-    shrink,
-    simulation::{Check, Demands, Environment, Faults, Seen, Shape, promise, seeds, situation},
 };
 use dacapo_properties::{
     Judge, Operation, Property, Scenario, ServiceSpec,
@@ -161,7 +161,7 @@ fn a_check_without_faults_passes_and_reports_what_it_saw() {
         engine_of: &|_| Engine::default(),
         demands: &counters.demands,
         shrink_within: Duration::ZERO,
-        extent: &|_, _| dacapo_harness::campaign::extent::Extent::default(),
+        extent: &|_, _| dacapo_harness::campaigns::extent::Extent::default(),
         jobs: 1,
         twice: true,
         regressions: None,

@@ -79,12 +79,12 @@ pub struct Timespec {
 
 impl Timespec {
     /// Converts from nanoseconds.
-    pub const fn of_ns(ns: i64) -> Self {
+    pub(crate) const fn of_ns(ns: i64) -> Self {
         Self { seconds: ns.div_euclid(1_000_000_000), nanoseconds: ns.rem_euclid(1_000_000_000) }
     }
 
     /// Converts to nanoseconds, saturating on overflow.
-    pub const fn ns(self) -> i64 {
+    pub(crate) const fn ns(self) -> i64 {
         self.seconds.saturating_mul(1_000_000_000).saturating_add(self.nanoseconds)
     }
 }
@@ -92,211 +92,211 @@ impl Timespec {
 /// C's `pollfd`.
 #[repr(C)]
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct PollFd {
+pub(crate) struct PollFd {
     /// The file descriptor.
-    pub fd: i32,
+    pub(crate) fd: i32,
     /// The events to wait for.
-    pub events: i16,
+    pub(crate) events: i16,
     /// The events that have occurred.
-    pub revents: i16,
+    pub(crate) revents: i16,
 }
 
 /// Something can be read.
-pub const POLLIN: i16 = 1;
+pub(crate) const POLLIN: i16 = 1;
 /// Something can be written.
-pub const POLLOUT: i16 = 4;
+pub(crate) const POLLOUT: i16 = 4;
 
 /// C's `iovec`: one buffer of a vectored read or write.
 #[repr(C)]
 #[derive(Debug, Clone, Copy)]
-pub struct IoVec {
+pub(crate) struct IoVec {
     /// Where it begins.
-    pub base: *mut u8,
+    pub(crate) base: *mut u8,
     /// Its length.
-    pub len: usize,
+    pub(crate) len: usize,
 }
 
 /// C's `msghdr`: a message with its address and ancillary data.
 #[repr(C)]
 #[derive(Debug, Clone, Copy)]
-pub struct MsgHdr {
+pub(crate) struct MsgHdr {
     /// The address.
-    pub name: *mut u8,
+    pub(crate) name: *mut u8,
     /// Its length.
-    pub name_len: u32,
+    pub(crate) name_len: u32,
     /// The buffers.
-    pub iov: *mut IoVec,
+    pub(crate) iov: *mut IoVec,
     /// The number of buffers.
-    pub iov_len: usize,
+    pub(crate) iov_len: usize,
     /// The ancillary data.
-    pub control: *mut u8,
+    pub(crate) control: *mut u8,
     /// Its length.
-    pub control_len: usize,
+    pub(crate) control_len: usize,
     /// Flags of what was received.
-    pub flags: i32,
+    pub(crate) flags: i32,
 }
 
 /// C's `mmsghdr`: one of several messages, and how much of it was sent or received.
 #[repr(C)]
 #[derive(Debug, Clone, Copy)]
-pub struct MMsgHdr {
+pub(crate) struct MMsgHdr {
     /// The message.
-    pub message: MsgHdr,
+    pub(crate) message: MsgHdr,
     /// The count of its bytes.
-    pub count: u32,
+    pub(crate) count: u32,
 }
 
 /// Ancillary data that passes one file descriptor: a `cmsghdr` and its payload.
 #[repr(C)]
 #[derive(Debug, Clone, Copy)]
-pub struct ControlFd {
+pub(crate) struct ControlFd {
     /// The length of this structure without the padding.
-    pub len: usize,
+    pub(crate) len: usize,
     /// `SOL_SOCKET`.
-    pub level: i32,
+    pub(crate) level: i32,
     /// `SCM_RIGHTS`.
-    pub kind: i32,
+    pub(crate) kind: i32,
     /// The file descriptor.
-    pub fd: i32,
+    pub(crate) fd: i32,
     /// Padding.
-    pub rest: i32,
+    pub(crate) rest: i32,
 }
 
 /// C's `sockaddr_in`. The port and the address are in network byte order.
 #[repr(C)]
 #[derive(Debug, Clone, Copy, Default)]
-pub struct SockAddrIn {
+pub(crate) struct SockAddrIn {
     /// `AF_INET`.
-    pub family: u16,
+    pub(crate) family: u16,
     /// The port.
-    pub port: u16,
+    pub(crate) port: u16,
     /// The address.
-    pub address: u32,
+    pub(crate) address: u32,
     /// Padding.
-    pub rest: [u8; 8],
+    pub(crate) rest: [u8; 8],
 }
 
 /// C's `sockaddr_in6`.
 #[repr(C)]
 #[derive(Debug, Clone, Copy, Default)]
-pub struct SockAddrIn6 {
+pub(crate) struct SockAddrIn6 {
     /// `AF_INET6`.
-    pub family: u16,
+    pub(crate) family: u16,
     /// The port.
-    pub port: u16,
+    pub(crate) port: u16,
     /// Not used.
-    pub flow: u32,
+    pub(crate) flow: u32,
     /// The address.
-    pub address: [u8; 16],
+    pub(crate) address: [u8; 16],
     /// Not used.
-    pub scope: u32,
+    pub(crate) scope: u32,
 }
 
 /// `AF_UNIX`
-pub const AF_UNIX: i32 = 1;
+pub(crate) const AF_UNIX: i32 = 1;
 /// `AF_INET`
-pub const AF_INET: i32 = 2;
+pub(crate) const AF_INET: i32 = 2;
 /// `AF_INET6`
-pub const AF_INET6: i32 = 10;
+pub(crate) const AF_INET6: i32 = 10;
 /// `SOCK_STREAM`
-pub const SOCK_STREAM: i32 = 1;
+pub(crate) const SOCK_STREAM: i32 = 1;
 /// `SOCK_DGRAM`
-pub const SOCK_DGRAM: i32 = 2;
+pub(crate) const SOCK_DGRAM: i32 = 2;
 /// `SOCK_NONBLOCK`, and `O_NONBLOCK`.
-pub const NONBLOCK: i32 = 0o4000;
+pub(crate) const NONBLOCK: i32 = 0o4000;
 /// `SOCK_CLOEXEC`, and `O_CLOEXEC`.
-pub const CLOEXEC: i32 = 0o2_000_000;
+pub(crate) const CLOEXEC: i32 = 0o2_000_000;
 /// `IPPROTO_TCP`
-pub const IPPROTO_TCP: i32 = 6;
+pub(crate) const IPPROTO_TCP: i32 = 6;
 /// `IPPROTO_UDP`, and `SOL_UDP`.
-pub const IPPROTO_UDP: i32 = 17;
+pub(crate) const IPPROTO_UDP: i32 = 17;
 /// `IPPROTO_IPV6`
-pub const IPPROTO_IPV6: i32 = 41;
+pub(crate) const IPPROTO_IPV6: i32 = 41;
 /// `IPV6_V6ONLY`
-pub const IPV6_V6ONLY: i32 = 26;
+pub(crate) const IPV6_V6ONLY: i32 = 26;
 /// `SO_REUSEPORT`
-pub const SO_REUSEPORT: i32 = 15;
+pub(crate) const SO_REUSEPORT: i32 = 15;
 /// `SOL_SOCKET`
-pub const SOL_SOCKET: i32 = 1;
+pub(crate) const SOL_SOCKET: i32 = 1;
 /// `SO_TYPE`
-pub const SO_TYPE: i32 = 3;
+pub(crate) const SO_TYPE: i32 = 3;
 /// `SO_ERROR`
-pub const SO_ERROR: i32 = 4;
+pub(crate) const SO_ERROR: i32 = 4;
 /// `SO_SNDBUF`
-pub const SO_SNDBUF: i32 = 7;
+pub(crate) const SO_SNDBUF: i32 = 7;
 /// `SO_RCVBUF`
-pub const SO_RCVBUF: i32 = 8;
+pub(crate) const SO_RCVBUF: i32 = 8;
 /// `SO_RCVTIMEO`
-pub const SO_RCVTIMEO: i32 = 20;
+pub(crate) const SO_RCVTIMEO: i32 = 20;
 /// `SO_SNDTIMEO`
-pub const SO_SNDTIMEO: i32 = 21;
+pub(crate) const SO_SNDTIMEO: i32 = 21;
 /// `SO_ACCEPTCONN`
-pub const SO_ACCEPTCONN: i32 = 30;
+pub(crate) const SO_ACCEPTCONN: i32 = 30;
 /// `SO_PROTOCOL`
-pub const SO_PROTOCOL: i32 = 38;
+pub(crate) const SO_PROTOCOL: i32 = 38;
 /// `SO_DOMAIN`
-pub const SO_DOMAIN: i32 = 39;
+pub(crate) const SO_DOMAIN: i32 = 39;
 /// `SCM_RIGHTS`
-pub const SCM_RIGHTS: i32 = 1;
+pub(crate) const SCM_RIGHTS: i32 = 1;
 /// `MSG_TRUNC`
-pub const MSG_TRUNC: i32 = 0x20;
+pub(crate) const MSG_TRUNC: i32 = 0x20;
 /// `MSG_WAITALL`
-pub const MSG_WAITALL: i32 = 0x100;
+pub(crate) const MSG_WAITALL: i32 = 0x100;
 /// `MSG_WAITFORONE`
-pub const MSG_WAITFORONE: i32 = 0x1_0000;
+pub(crate) const MSG_WAITFORONE: i32 = 0x1_0000;
 /// `MSG_PEEK`
-pub const MSG_PEEK: i32 = 2;
+pub(crate) const MSG_PEEK: i32 = 2;
 /// `MSG_DONTWAIT`
-pub const MSG_DONTWAIT: i32 = 0x40;
+pub(crate) const MSG_DONTWAIT: i32 = 0x40;
 /// `MSG_NOSIGNAL`
-pub const MSG_NOSIGNAL: i32 = 0x4000;
+pub(crate) const MSG_NOSIGNAL: i32 = 0x4000;
 /// `MSG_CMSG_CLOEXEC`
-pub const MSG_CMSG_CLOEXEC: i32 = 0x4000_0000;
+pub(crate) const MSG_CMSG_CLOEXEC: i32 = 0x4000_0000;
 
 /// `AT_FDCWD`
-pub const AT_FDCWD: i32 = -100;
+pub(crate) const AT_FDCWD: i32 = -100;
 /// `AT_SYMLINK_NOFOLLOW`
-pub const AT_SYMLINK_NOFOLLOW: i32 = 0x100;
+pub(crate) const AT_SYMLINK_NOFOLLOW: i32 = 0x100;
 /// `AT_REMOVEDIR`
-pub const AT_REMOVEDIR: i32 = 0x200;
+pub(crate) const AT_REMOVEDIR: i32 = 0x200;
 /// `AT_SYMLINK_FOLLOW`
-pub const AT_SYMLINK_FOLLOW: i32 = 0x400;
+pub(crate) const AT_SYMLINK_FOLLOW: i32 = 0x400;
 /// `AT_EMPTY_PATH`
-pub const AT_EMPTY_PATH: i32 = 0x1000;
+pub(crate) const AT_EMPTY_PATH: i32 = 0x1000;
 /// `O_WRONLY`
-pub const O_WRONLY: i32 = 1;
+pub(crate) const O_WRONLY: i32 = 1;
 /// `O_RDWR`
-pub const O_RDWR: i32 = 2;
+pub(crate) const O_RDWR: i32 = 2;
 /// `O_CREAT`
-pub const O_CREAT: i32 = 0o100;
+pub(crate) const O_CREAT: i32 = 0o100;
 /// `O_EXCL`
-pub const O_EXCL: i32 = 0o200;
+pub(crate) const O_EXCL: i32 = 0o200;
 /// `O_TRUNC`
-pub const O_TRUNC: i32 = 0o1000;
+pub(crate) const O_TRUNC: i32 = 0o1000;
 /// `O_APPEND`
-pub const O_APPEND: i32 = 0o2000;
+pub(crate) const O_APPEND: i32 = 0o2000;
 /// `O_DIRECTORY`
-pub const O_DIRECTORY: i32 = if cfg!(target_arch = "x86_64") { 0o200_000 } else { 0o40_000 };
+pub(crate) const O_DIRECTORY: i32 = if cfg!(target_arch = "x86_64") { 0o200_000 } else { 0o40_000 };
 /// `O_NOFOLLOW`
-pub const O_NOFOLLOW: i32 = if cfg!(target_arch = "x86_64") { 0o400_000 } else { 0o100_000 };
+pub(crate) const O_NOFOLLOW: i32 = if cfg!(target_arch = "x86_64") { 0o400_000 } else { 0o100_000 };
 /// `O_NOATIME`
-pub const O_NOATIME: i32 = 0o1_000_000;
+pub(crate) const O_NOATIME: i32 = 0o1_000_000;
 /// `O_PATH`
-pub const O_PATH: i32 = 0o10_000_000;
+pub(crate) const O_PATH: i32 = 0o10_000_000;
 /// The bit of `O_TMPFILE` that no other flag has.
-pub const O_TMPFILE: i32 = 0o20_000_000;
+pub(crate) const O_TMPFILE: i32 = 0o20_000_000;
 /// `W_OK`
-pub const W_OK: i32 = 2;
+pub(crate) const W_OK: i32 = 2;
 /// `RENAME_NOREPLACE`
-pub const RENAME_NOREPLACE: i32 = 1;
+pub(crate) const RENAME_NOREPLACE: i32 = 1;
 /// `RENAME_EXCHANGE`
-pub const RENAME_EXCHANGE: i32 = 2;
+pub(crate) const RENAME_EXCHANGE: i32 = 2;
 /// `LOCK_NB`
-pub const LOCK_NB: i32 = 4;
+pub(crate) const LOCK_NB: i32 = 4;
 /// `PROT_WRITE`
-pub const PROT_WRITE: i32 = 2;
+pub(crate) const PROT_WRITE: i32 = 2;
 /// `MAP_SHARED`; `MAP_SHARED_VALIDATE` has the bit too, and `MAP_PRIVATE` has not.
-pub const MAP_SHARED: i32 = 1;
+pub(crate) const MAP_SHARED: i32 = 1;
 pub(crate) const MAP_PRIVATE: usize = 2;
 pub(crate) const MAP_FIXED: usize = 0x10;
 pub(crate) const MAP_ANONYMOUS: usize = 0x20;
@@ -313,75 +313,73 @@ pub const S_IFREG: u32 = 0o100_000;
 /// `S_IFDIR`
 pub const S_IFDIR: u32 = 0o040_000;
 /// `S_IFCHR`
-pub const S_IFCHR: u32 = 0o020_000;
+pub(crate) const S_IFCHR: u32 = 0o020_000;
 /// `S_IFBLK`
-pub const S_IFBLK: u32 = 0o060_000;
+pub(crate) const S_IFBLK: u32 = 0o060_000;
 /// `S_IFLNK`
 pub const S_IFLNK: u32 = 0o120_000;
 
 /// `F_DUPFD`
-pub const F_DUPFD: i32 = 0;
+pub(crate) const F_DUPFD: i32 = 0;
 /// `F_GETFL`
-pub const F_GETFL: i32 = 3;
+pub(crate) const F_GETFL: i32 = 3;
 /// `F_SETFL`
-pub const F_SETFL: i32 = 4;
+pub(crate) const F_SETFL: i32 = 4;
 /// `F_SETLKW`
-pub const F_SETLKW: i32 = 7;
+pub(crate) const F_SETLKW: i32 = 7;
 /// `F_SETLK`
-pub const F_SETLK: i32 = 6;
+pub(crate) const F_SETLK: i32 = 6;
 /// `F_OFD_SETLK`
-pub const F_OFD_SETLK: i32 = 37;
+pub(crate) const F_OFD_SETLK: i32 = 37;
 /// `F_OFD_SETLKW`
-pub const F_OFD_SETLKW: i32 = 38;
+pub(crate) const F_OFD_SETLKW: i32 = 38;
 /// `F_DUPFD_CLOEXEC`
-pub const F_DUPFD_CLOEXEC: i32 = 1030;
+pub(crate) const F_DUPFD_CLOEXEC: i32 = 1030;
 /// `FIONBIO`
-pub const FIONBIO: usize = 0x5421;
-/// `FIONREAD`
-pub const FIONREAD: usize = 0x541B;
+pub(crate) const FIONBIO: usize = 0x5421;
 
 /// `FUTEX_WAIT`
-pub const FUTEX_WAIT: i32 = 0;
+pub(crate) const FUTEX_WAIT: i32 = 0;
 /// `FUTEX_WAKE`
-pub const FUTEX_WAKE: i32 = 1;
+pub(crate) const FUTEX_WAKE: i32 = 1;
 /// `FUTEX_REQUEUE`
-pub const FUTEX_REQUEUE: i32 = 3;
+pub(crate) const FUTEX_REQUEUE: i32 = 3;
 /// `FUTEX_CMP_REQUEUE`
-pub const FUTEX_CMP_REQUEUE: i32 = 4;
+pub(crate) const FUTEX_CMP_REQUEUE: i32 = 4;
 /// `FUTEX_WAIT_BITSET`
-pub const FUTEX_WAIT_BITSET: i32 = 9;
+pub(crate) const FUTEX_WAIT_BITSET: i32 = 9;
 /// `FUTEX_WAKE_BITSET`
-pub const FUTEX_WAKE_BITSET: i32 = 10;
+pub(crate) const FUTEX_WAKE_BITSET: i32 = 10;
 /// `FUTEX_PRIVATE_FLAG`
-pub const FUTEX_PRIVATE_FLAG: i32 = 128;
+pub(crate) const FUTEX_PRIVATE_FLAG: i32 = 128;
 /// `FUTEX_CLOCK_REALTIME`
-pub const FUTEX_CLOCK_REALTIME: i32 = 256;
+pub(crate) const FUTEX_CLOCK_REALTIME: i32 = 256;
 
 /// `CLOCK_REALTIME`
-pub const CLOCK_REALTIME: i32 = 0;
+pub(crate) const CLOCK_REALTIME: i32 = 0;
 /// `CLOCK_MONOTONIC`
-pub const CLOCK_MONOTONIC: i32 = 1;
+pub(crate) const CLOCK_MONOTONIC: i32 = 1;
 /// `CLOCK_PROCESS_CPUTIME_ID`
-pub const CLOCK_PROCESS_CPUTIME_ID: i32 = 2;
+pub(crate) const CLOCK_PROCESS_CPUTIME_ID: i32 = 2;
 /// `CLOCK_THREAD_CPUTIME_ID`
-pub const CLOCK_THREAD_CPUTIME_ID: i32 = 3;
+pub(crate) const CLOCK_THREAD_CPUTIME_ID: i32 = 3;
 /// `CLOCK_REALTIME_COARSE`
-pub const CLOCK_REALTIME_COARSE: i32 = 5;
+pub(crate) const CLOCK_REALTIME_COARSE: i32 = 5;
 /// `CLOCK_TAI`
-pub const CLOCK_TAI: i32 = 11;
+pub(crate) const CLOCK_TAI: i32 = 11;
 /// `TIMER_ABSTIME`
-pub const TIMER_ABSTIME: i32 = 1;
+pub(crate) const TIMER_ABSTIME: i32 = 1;
 
 /// `SIGABRT`
-pub const SIGABRT: i32 = 6;
+pub(crate) const SIGABRT: i32 = 6;
 /// `SIGKILL`
-pub const SIGKILL: i32 = 9;
+pub(crate) const SIGKILL: i32 = 9;
 /// `SIGALRM`
-pub const SIGALRM: i32 = 14;
+pub(crate) const SIGALRM: i32 = 14;
 /// `SIGSEGV`
-pub const SIGSEGV: i32 = 11;
+pub(crate) const SIGSEGV: i32 = 11;
 /// `SIGSYS`
-pub const SIGSYS: i32 = 31;
+pub(crate) const SIGSYS: i32 = 31;
 pub(crate) const SIGILL: i32 = 4;
 pub(crate) const SIGTRAP: i32 = 5;
 pub(crate) const SIGBUS: i32 = 7;

@@ -8,18 +8,18 @@ use crate::{
 
 /// A socket address that a program has passed.
 #[derive(Debug, Clone, Copy)]
-pub struct Named {
+pub(crate) struct Named {
     /// The IPv4 address and the port.
-    pub place: [u32; 2],
+    pub(crate) place: [u32; 2],
     /// The family in which the address is reached: [`SHORT`] for IPv4, IPv4-mapped addresses included, or [`LONG`] for IPv6.
-    pub families: u32,
+    pub(crate) families: u32,
 }
 
 /// Parses a program's `sockaddr`. An IPv6 address must be `::`, `::1` or IPv4-mapped. The error is a negated `errno`.
 ///
 /// # Safety
 /// `address` is null or points to `length` readable bytes.
-pub unsafe fn named(address: usize, length: usize) -> Result<Named, isize> {
+pub(crate) unsafe fn named(address: usize, length: usize) -> Result<Named, isize> {
     const IPV4_BYTES: usize = size_of::<SockAddrIn>();
     if address == 0 || length < IPV4_BYTES {
         return Err(failed(errno::EINVAL));
@@ -55,15 +55,15 @@ pub unsafe fn named(address: usize, length: usize) -> Result<Named, isize> {
 }
 
 /// `127.0.0.1`
-pub const LOOPBACK: u32 = 0x7f00_0001;
+pub(crate) const LOOPBACK: u32 = 0x7f00_0001;
 
 /// Whether an address means the local host: `0.0.0.0`, or any in `127.0.0.0/8`.
-pub const fn is_loopback(address: u32) -> bool {
+pub(crate) const fn is_loopback(address: u32) -> bool {
     address == 0 || address >> 24 == 127
 }
 
 /// Converts an address to IPv6: `::`, `::1` (a loopback address, unless `families` is IPv4 only), or an IPv4-mapped one.
-pub const fn as_long(address: u32, families: u32) -> [u8; 16] {
+pub(crate) const fn as_long(address: u32, families: u32) -> [u8; 16] {
     let [a, b, c, d] = address.to_be_bytes();
     match (address, a) {
         (0, _) => [0; 16],
@@ -77,7 +77,7 @@ pub const fn as_long(address: u32, families: u32) -> [u8; 16] {
 /// # Safety
 /// Unless one of them is null, `length` points to an aligned, writable `u32`, and `to` to as many writable bytes as
 /// that number says.
-pub unsafe fn tell_name(domain: u32, [address, port]: [u32; 2], families: u32, to: usize, length: usize) {
+pub(crate) unsafe fn tell_name(domain: u32, [address, port]: [u32; 2], families: u32, to: usize, length: usize) {
     if to == 0 || length == 0 {
         return;
     }
@@ -100,7 +100,7 @@ pub unsafe fn tell_name(domain: u32, [address, port]: [u32; 2], families: u32, t
 }
 
 /// Whether an address is a multicast or broadcast address: `224.0.0.0` or above.
-pub const fn is_group(address: u32) -> bool {
+pub(crate) const fn is_group(address: u32) -> bool {
     // The first four bits of 224 are 14.
     address >> 28 >= 14
 }

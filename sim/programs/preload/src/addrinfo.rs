@@ -80,7 +80,7 @@ impl Hints {
 /// # Safety
 /// `name` and `service` are null or C strings, and `out` points to a writable pointer. `hints` is null or points to an
 /// `addrinfo`; all stay unchanged until this returns.
-pub unsafe fn resolve(
+pub(crate) unsafe fn resolve(
     _: usize,
     name: *const c_char,
     service: *const c_char,
@@ -107,7 +107,7 @@ pub unsafe fn resolve(
 /// # Safety
 /// `found` is null or begins a list like those of [`resolve`]: each entry is a block from `malloc` that begins with an
 /// `addrinfo`, and its name is null or another such block. The list is not used afterwards.
-pub unsafe fn release(mut found: *mut Found) {
+pub(crate) unsafe fn release(mut found: *mut Found) {
     while !found.is_null() {
         // SAFETY: `found` is not null, so it is an entry of the list that the caller gives up. Its fields are read
         // before it is freed.

@@ -27,7 +27,7 @@ impl Life {
             self.runner().wake();
             return true;
         }
-        self.hear_supervisor();
+        self.read_supervisor();
         self.pass_turn()
     }
 
@@ -45,7 +45,7 @@ impl Life {
         if may_run_ahead {
             self.ahead.is_active.set(true);
             self.page.now_ns.store(wake_ns, Relaxed);
-            self.hear_supervisor();
+            self.read_supervisor();
         }
         may_run_ahead
     }

@@ -89,7 +89,10 @@ fn begin() -> bool {
     // made the file as large as a `Life`, for which zeros are valid.
     let life = unsafe {
         let address = raw::call(nr::MMAP, arguments);
-        if address < 0 { raw::exit(EXIT_NO_MEMORY) } else { &*(address as *const Life) }
+        if address < 0 {
+            raw::exit(EXIT_NO_MEMORY)
+        }
+        &*(address as *const Life)
     };
     if life.page.layout.load(Relaxed) != LAYOUT {
         raw::exit(EXIT_OTHER_LAYOUT);

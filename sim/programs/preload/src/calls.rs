@@ -103,7 +103,7 @@ fn begin_call(me: usize, number: usize) {
 /// Every pointer among `arguments` is valid and aligned for what system call `number` reads or writes through it, until
 /// this returns; or it faults, and the result is `EFAULT`. Whatever else the call does, such as unmapping memory, is the
 /// caller's responsibility.
-pub unsafe fn answer(number: usize, arguments: Arguments) -> isize {
+pub(crate) unsafe fn answer(number: usize, arguments: Arguments) -> isize {
     // SAFETY: the call is passed on unchanged, with the pointers that the caller guarantees.
     unsafe { enter(number, &arguments) }
 }

@@ -13,7 +13,7 @@ use crate::{
 ///
 /// # Safety
 /// If the command takes a pointer, the third argument is valid for the structure of that command.
-pub unsafe fn of_device(arguments: Arguments) -> isize {
+pub(crate) unsafe fn of_device(arguments: Arguments) -> isize {
     /// `TIOCOUTQ`, `FIONREAD`, `FIONCLEX`, `FIOCLEX`, `SIOCATMARK`
     const HARMLESS: [u32; 5] = [0x5411, 0x541b, 0x5450, 0x5451, 0x8905];
     const FIOASYNC: u32 = 0x5452;
@@ -48,7 +48,7 @@ pub unsafe fn of_device(arguments: Arguments) -> isize {
 ///
 /// # Safety
 /// If the command takes a pointer, the third argument is valid for the structure of that command.
-pub unsafe fn of_file(me: usize, arguments: Arguments) -> isize {
+pub(crate) unsafe fn of_file(me: usize, arguments: Arguments) -> isize {
     /// `F_GETFD`, `F_SETFD`, `F_GETFL`, `F_SETFL`; the size of a pipe; seals.
     const HARMLESS: [i32; 8] = [1, 2, 3, 4, 1_031, 1_032, 1_033, 1_034];
     /// Signal-driven I/O: `F_SETOWN`, `F_GETOWN`, `F_SETSIG`, `F_GETSIG`, `F_SETOWN_EX`. No such signal is ever sent.
@@ -104,7 +104,7 @@ pub unsafe fn of_file(me: usize, arguments: Arguments) -> isize {
 ///
 /// # Safety
 /// Every pointer among the arguments is valid for what the command reads or writes through it.
-pub unsafe fn of_process(arguments: Arguments) -> isize {
+pub(crate) unsafe fn of_process(arguments: Arguments) -> isize {
     const SET_PDEATHSIG: u32 = 1;
     const GET_PDEATHSIG: u32 = 2;
     const KEEP_CAPABILITIES: u32 = 8;

@@ -9,7 +9,7 @@ use crate::{
     message::{self, Refusal},
     names,
     raw::{self, Arguments, WOULD_WAIT, failed},
-    shared_page::{Stamp, Tell},
+    shared_page::{ControlKind, Stamp},
     sockets::{self, Socket, State, ancillary},
     threads,
     threads::Woken,
@@ -23,17 +23,17 @@ const BYTES_MAX: usize = 65_507;
 const PARTS_MAX: usize = 64;
 
 /// Tells the supervisor that the socket's port receives datagrams: only from its peer, if it is connected.
-pub fn receives(me: usize, fd: i32, socket: &Socket) {
+pub(crate) fn receives(me: usize, fd: i32, socket: &Socket) {
     let load = |place: &[core::sync::atomic::AtomicU32; 2]| place.each_ref().map(|part| part.load(Relaxed));
     let peer = if socket.is(State::Connected) { load(&socket.peer) } else { [0; 2] };
-    sockets::tell_of(me, fd, Tell::Bind, load(&socket.own), peer, socket.families());
+    sockets::report_socket(me, fd, ControlKind::Bind, load(&socket.own), peer, socket.families());
 }
 
 /// `connect`: sets the socket's peer, or removes it if the address family is `AF_UNSPEC`.
 ///
 /// # Safety
 /// `address` is null or points to `length` readable bytes.
-pub unsafe fn connect(me: usize, fd: i32, socket: &Socket, [_, address, length, ..]: Arguments) -> isize {
+pub(crate) unsafe fn connect(me: usize, fd: i32, socket: &Socket, [_, address, length, ..]: Arguments) -> isize {
     // SAFETY: `address` is not null, and the caller guarantees `length` readable bytes there, of which two are read.
     let disconnects = address != 0 && length >= 2 && unsafe { (address as *const u16).read_unaligned() } == 0;
     if disconnects {
@@ -77,7 +77,7 @@ const fn header_for(parts: &mut [IoVec], count: usize) -> MsgHdr {
 /// # Safety
 /// `message.name` is null or points to `name_len` readable bytes. `message.iov` points to `iov_len` aligned `IoVec`s,
 /// each of which describes readable memory. The control data is null or readable.
-pub unsafe fn send(me: usize, fd: i32, socket: &Socket, message: &MsgHdr) -> isize {
+pub(crate) unsafe fn send(me: usize, fd: i32, socket: &Socket, message: &MsgHdr) -> isize {
     let mut stamp = Stamp::default();
     if message.name.is_null() {
         if !socket.is(State::Connected) {
@@ -135,7 +135,7 @@ pub unsafe fn send(me: usize, fd: i32, socket: &Socket, message: &MsgHdr) -> isi
 /// # Safety
 /// `message.name` is null or points to `name_len` writable bytes. `message.iov` points to `iov_len` aligned `IoVec`s,
 /// each of which describes writable memory. The control data is null or writable.
-pub unsafe fn receive(me: usize, fd: i32, socket: &Socket, message: &mut MsgHdr, flags: i32) -> isize {
+pub(crate) unsafe fn receive(me: usize, fd: i32, socket: &Socket, message: &mut MsgHdr, flags: i32) -> isize {
     let is_blocking = flags & abi::MSG_DONTWAIT == 0 && waiting::blocks(fd);
     let mut deadline_ns = None;
     loop {

@@ -53,7 +53,7 @@ const fn bpf(code: u16, if_true: u8, if_false: u8, value: u32) -> Instruction {
 }
 
 /// Installs the filter. Returns whether the kernel has accepted it.
-pub fn install() -> bool {
+pub(crate) fn install() -> bool {
     const SET_NO_NEW_PRIVILEGES: usize = 38;
     const SET_FILTER: usize = 22;
     const MODE_FILTER: usize = 2;

@@ -110,7 +110,7 @@ impl Interface {
 ///
 /// # Safety
 /// `argument` points to the aligned, writable structure of that command. An `ifconf`'s buffer has the size that it states.
-pub unsafe fn ask(command: u32, argument: usize) -> Option<isize> {
+pub(crate) unsafe fn ask(command: u32, argument: usize) -> Option<isize> {
     let all = Interface::all();
     match command {
         LIST => {

@@ -38,13 +38,11 @@ impl Sleepers {
 
 impl Life {
     /// Returns the wake-up times of threads that are in a long sleep.
-    #[doc(hidden)]
     pub fn far_timers(&self) -> impl Iterator<Item = u64> {
         self.living().flat_map(|member| member.sleepers.far_ns.get()).filter(|due_ns| *due_ns != 0)
     }
 
     /// Lets no timer fire before these times: for processes without children, for parents, and for grandparents.
-    #[doc(hidden)]
     pub fn delay_timers(&self, [childless_ns, parent_ns, grandparent_ns]: [u64; 3]) {
         for member in self.living() {
             let for_child = |child| if self.children(child).next().is_some() { grandparent_ns } else { parent_ns };

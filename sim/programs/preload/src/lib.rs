@@ -1,5 +1,7 @@
 //! The library that Dacapo loads into simulated programs.
 //!
+//! This crate is internal to Dacapo. Its items change in any release.
+//!
 //! A program keeps its code and its memory, but this library handles its system calls. Only the thread that has the *turn*
 //! runs, and a call that would block passes the turn on. Time is simulated. Traffic for other hosts goes to the
 //! *supervisor*, the process that drives the run. Files are real, and are stored in a folder of the host.
@@ -161,7 +163,7 @@ pub mod waiting;
 pub static LIBRARY: Option<&[u8]> = Some(include_bytes!(concat!(env!("OUT_DIR"), "/libdacapo_preload.so")));
 /// The compiled library, to be loaded into programs. `None` on platforms where it cannot work.
 #[cfg(not(carried))]
-pub static LIBRARY: Option<&[u8]> = None;
+pub(crate) static LIBRARY: Option<&[u8]> = None;
 
 #[cfg(preload)]
 #[panic_handler]

@@ -83,19 +83,19 @@ pub(crate) fn auxv_entry(kind: usize) -> usize {
 }
 
 /// Sets the error number of this thread, and returns what a failed call returns.
-pub fn fail(error: c_int) -> isize {
+pub(crate) fn fail(error: c_int) -> isize {
     // SAFETY: `__errno_location` returns this thread's own `errno`, which is valid for as long as the thread lives.
     unsafe { *__errno_location() = error };
     -1
 }
 
 /// Converts a system call's result to the C library's convention: a negated error becomes -1, and sets `errno`.
-pub fn returned(result: isize) -> isize {
+pub(crate) fn returned(result: isize) -> isize {
     if (-4095..0).contains(&result) { fail(-result as c_int) } else { result }
 }
 
 /// Allocates zeroed memory for a `T` with `malloc`. Returns null if there is no memory.
-pub fn allocate<T>() -> *mut T {
+pub(crate) fn allocate<T>() -> *mut T {
     // SAFETY: `malloc` accepts any size, and the zeros are written only if it has returned a block of one `T`. The
     // block is aligned to 16 bytes, which is enough for `Found`, the only `T`.
     unsafe {
@@ -111,20 +111,20 @@ pub fn allocate<T>() -> *mut T {
 ///
 /// # Safety
 /// `memory` is null or a block from `malloc`, such as [`allocate`] returns, and is not used or freed afterwards.
-pub unsafe fn give_back(memory: *mut u8) {
+pub(crate) unsafe fn give_back(memory: *mut u8) {
     // SAFETY: the caller gives up a block from `malloc`, so it is freed once.
     unsafe { free(memory.cast()) };
 }
 
 /// The function that this library replaces: the next definition of its name, which is looked up at first use.
-pub struct Original {
+pub(crate) struct Original {
     name: &'static CStr,
     found: AtomicPtr<c_void>,
 }
 
 impl Original {
     /// The function of this name.
-    pub const fn of(name: &'static CStr) -> Self {
+    pub(crate) const fn of(name: &'static CStr) -> Self {
         Self { name, found: AtomicPtr::new(null_mut()) }
     }
 
@@ -133,7 +133,7 @@ impl Original {
     }
 
     /// Returns the function's address, or null if no other library defines it.
-    pub fn address(&self) -> *mut c_void {
+    pub(crate) fn address(&self) -> *mut c_void {
         let found = self.found.load(Relaxed);
         if !found.is_null() {
             return found;

@@ -322,7 +322,7 @@ impl Life {
     }
 
     /// Turns what the supervisor has written to the page into news: the time, network traffic, a signal for the first process.
-    pub fn hear_supervisor(&self) {
+    pub(crate) fn read_supervisor(&self) {
         if self.page.delivered.swap(0, Relaxed) != 0 {
             self.broadcast(news::NETWORK, None);
         }

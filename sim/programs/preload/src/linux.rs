@@ -88,11 +88,6 @@ impl Life {
         self.linux.allowed.iter().zip(only).for_each(|(to, from)| to.set(*from));
     }
 
-    /// Returns the host's rules.
-    pub fn rules(&self) -> Rules {
-        self.linux.rules.get()
-    }
-
     /// Makes the host give the turn to the supervisor once it has reached the point this many more times; 0 means never.
     pub fn stops_at(&self, point: Point, times: u64) {
         self.linux.points[point as usize].1.set(times);

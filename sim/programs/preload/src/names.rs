@@ -2,7 +2,8 @@
 
 use core::{ffi::c_int, sync::atomic::Ordering::Relaxed};
 
-pub use crate::addrinfo::{Found, release, resolve};
+pub use crate::addrinfo::Found;
+pub(crate) use crate::addrinfo::{release, resolve};
 use crate::{
     addresses::LOOPBACK,
     addrinfo::{EAI_AGAIN, EAI_NONAME},
@@ -49,7 +50,6 @@ fn is_same(name: &Name, wanted: &[u8]) -> bool {
 }
 
 /// Returns a name as the table stores it. A name that is too long is cut, and ends with a hash of the whole (FNV-1a).
-#[doc(hidden)]
 pub fn shortened(name: &[u8]) -> impl Iterator<Item = u8> + Clone {
     let (mut digits, mut hash) = (0, 0x811c_9dc5_u32);
     if name.len() > NAME_BYTES_MAX {
@@ -85,7 +85,7 @@ fn letters(name: &Name) -> impl Iterator<Item = u8> {
 }
 
 /// Writes `/etc/hosts`.
-pub fn write(fd: i32) {
+pub(crate) fn write(fd: i32) {
     raw::write(fd, b"127.0.0.1 localhost\n::1 localhost\n");
     let Some(page) = threads::shared_page() else { return };
     let is_listed = |name: &&Name| local(page).any(|it| core::ptr::eq(it, *name));

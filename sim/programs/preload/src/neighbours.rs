@@ -37,7 +37,6 @@ fn hash(path: &[u8]) -> u64 {
     path.iter().fold(1, |hash, byte| mix(hash ^ u64::from(*byte)))
 }
 
-#[doc(hidden)]
 impl Life {
     /// Whether the host has connected or sent to a Unix socket that it has not bound.
     pub fn has_called_neighbour(&self) -> bool {

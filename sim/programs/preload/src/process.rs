@@ -17,12 +17,12 @@ pub const SAID_FD: i32 = 1_002;
 pub const LIBRARY_FD: i32 = 1_003;
 
 /// Sends a sentence for the trace.
-pub fn say(words: &[&[u8]]) {
+pub(crate) fn say(words: &[&[u8]]) {
     Message::Remark(&*Text::of(words)).send();
 }
 
 /// `exit_group`
-pub fn exit(code: i32) -> ! {
+pub(crate) fn exit(code: i32) -> ! {
     // A status of `wait` has the exit code in its second byte.
     ends::end((code & 0xff) << 8)
 }
@@ -31,14 +31,9 @@ pub fn exit(code: i32) -> ! {
 ///
 /// # Safety
 /// No argument is a pointer, but the signal may end the process before this returns.
-pub unsafe fn kill(_: usize, number: usize, arguments: Arguments) -> isize {
+pub(crate) unsafe fn kill(_: usize, number: usize, arguments: Arguments) -> isize {
     let [process, second, third, ..] = arguments.map(|argument| argument as i32);
     if number == nr::KILL { signals::kill(process, second) } else { signals::kill_thread(Some(process), second, third) }
-}
-
-/// The simulated id of a host's first process.
-pub const fn number() -> isize {
-    1
 }
 
 /// `times`
@@ -59,7 +54,7 @@ pub(crate) unsafe fn times(me: usize, out: usize) -> isize {
 ///
 /// # Safety
 /// `mask` points to `length` writable bytes.
-pub unsafe fn processors([_, length, mask, ..]: Arguments) -> isize {
+pub(crate) unsafe fn processors([_, length, mask, ..]: Arguments) -> isize {
     if length < 8 {
         return failed(errno::EINVAL);
     }
@@ -73,7 +68,7 @@ pub unsafe fn processors([_, length, mask, ..]: Arguments) -> isize {
 ///
 /// # Safety
 /// `processor` and `node` are each null or point to an aligned, writable `u32`.
-pub unsafe fn processor([processor, node, ..]: Arguments) -> isize {
+pub(crate) unsafe fn processor([processor, node, ..]: Arguments) -> isize {
     for place in [processor, node] {
         // SAFETY: the caller guarantees that each pointer is null or points to a writable `u32`; one is borrowed at a
         // time.
@@ -88,7 +83,7 @@ pub unsafe fn processor([processor, node, ..]: Arguments) -> isize {
 ///
 /// # Safety
 /// `usage` points to a writable `struct rusage` (144 bytes).
-pub unsafe fn usage(me: usize, [_, usage, ..]: Arguments) -> isize {
+pub(crate) unsafe fn usage(me: usize, [_, usage, ..]: Arguments) -> isize {
     let cpu_time = time::read(me, abi::CLOCK_PROCESS_CPUTIME_ID);
     let mut numbers = [0_i64; 18];
     (numbers[0], numbers[1]) = (cpu_time.seconds, cpu_time.nanoseconds / 1_000);
@@ -101,7 +96,7 @@ pub unsafe fn usage(me: usize, [_, usage, ..]: Arguments) -> isize {
 ///
 /// # Safety
 /// `info` points to a writable `struct sysinfo` (112 bytes).
-pub unsafe fn machine(me: usize, [info, ..]: Arguments) -> isize {
+pub(crate) unsafe fn machine(me: usize, [info, ..]: Arguments) -> isize {
     const GB: u64 = 1 << 30;
     let uptime_s = time::read(me, abi::CLOCK_MONOTONIC).seconds as u64;
     // The uptime; three loads; total, free, shared and buffer memory; total and free swap; the number of processes; total and
@@ -120,7 +115,7 @@ pub(crate) const KERNEL_VERSION: &str = "#1 SMP Dacapo";
 ///
 /// # Safety
 /// The first argument points to a writable `struct utsname`: six fields of 65 bytes.
-pub unsafe fn system(arguments: Arguments) -> isize {
+pub(crate) unsafe fn system(arguments: Arguments) -> isize {
     let machine = if cfg!(target_arch = "x86_64") { "x86_64" } else { "aarch64" };
     let mut fields = [[0_u8; 65]; 6];
     for (field, text) in fields.iter_mut().zip(["Linux", "", KERNEL_RELEASE, KERNEL_VERSION, machine, "(none)"]) {
@@ -134,13 +129,13 @@ pub unsafe fn system(arguments: Arguments) -> isize {
 }
 
 /// Refuses a call that is not simulated. The trace gets its name, and the program an error that libraries can handle.
-pub fn refuses(what: &[u8], error: i32) -> isize {
+pub(crate) fn refuses(what: &[u8], error: i32) -> isize {
     message::refuse(Refusal::Call, &[what]);
     failed(error)
 }
 
 /// Refuses a number that has no name here, such as `ioctl 35094`.
-pub fn refuses_number(what: &[u8], number: u64, error: i32) -> isize {
+pub(crate) fn refuses_number(what: &[u8], number: u64, error: i32) -> isize {
     message::refuse(Refusal::Call, &[what, b" ", decimal(number, &mut [0; 20])]);
     failed(error)
 }
@@ -164,7 +159,7 @@ fn refuse_named(kind: Refusal, name: &str, error: i32) -> isize {
 }
 
 /// Formats a number in decimal, in the given buffer.
-pub fn decimal(mut number: u64, buffer: &mut [u8; 20]) -> &[u8] {
+pub(crate) fn decimal(mut number: u64, buffer: &mut [u8; 20]) -> &[u8] {
     let digits = &mut buffer[..=number.checked_ilog10().unwrap_or(0) as usize];
     for digit in digits.iter_mut().rev() {
         *digit = b'0' + (number % 10) as u8;

@@ -32,7 +32,7 @@ pub(crate) fn routine() -> usize {
 pub type Arguments = [usize; 6];
 
 /// Returns the instruction address that the filter sees for this library's own calls.
-pub fn place() -> usize {
+pub(crate) fn place() -> usize {
     routine() + processor::CALL.len()
 }
 
@@ -41,7 +41,7 @@ pub fn place() -> usize {
 /// # Safety
 /// Every pointer among `arguments` is valid for what the kernel reads or writes through it in call `number`. The call
 /// does not unmap memory or close a file descriptor that is still in use.
-pub unsafe fn call(number: usize, arguments: Arguments) -> isize {
+pub(crate) unsafe fn call(number: usize, arguments: Arguments) -> isize {
     loop {
         // SAFETY: the routine only makes the system call, whose pointers and effects the caller guarantees.
         let result = unsafe { processor::call_through(routine(), number, arguments) };
@@ -64,24 +64,24 @@ fn checked(number: usize, arguments: Arguments) -> isize {
 }
 
 /// Waits until the futex is woken or the timeout expires. Returns at once if `word` is not `value`.
-pub fn futex_wait(word: &AtomicU32, value: u32, timeout: Option<Timespec>) {
+pub(crate) fn futex_wait(word: &AtomicU32, value: u32, timeout: Option<Timespec>) {
     let timeout = timeout.as_ref().map_or(0, |timeout| core::ptr::from_ref(timeout) as usize);
     checked(nr::FUTEX, [word.as_ptr() as usize, abi::FUTEX_WAIT as usize, value as usize, timeout, 0, 0]);
 }
 
 /// Wakes one waiter of this futex.
-pub fn futex_wake(word: &AtomicU32) {
+pub(crate) fn futex_wake(word: &AtomicU32) {
     checked(nr::FUTEX, [word.as_ptr() as usize, abi::FUTEX_WAKE as usize, 1, 0, 0, 0]);
 }
 
 /// Polls the descriptors without waiting.
-pub fn poll(fds: &mut [PollFd]) -> isize {
+pub(crate) fn poll(fds: &mut [PollFd]) -> isize {
     let now = Timespec::default();
     checked(nr::PPOLL, [fds.as_mut_ptr() as usize, fds.len(), &raw const now as usize, 0, 0, 0])
 }
 
 /// The flags of an open file.
-pub fn flags(fd: i32) -> isize {
+pub(crate) fn flags(fd: i32) -> isize {
     checked(nr::FCNTL, [fd as usize, abi::F_GETFL as usize, 0, 0, 0, 0])
 }
 
@@ -115,36 +115,36 @@ pub(crate) fn map_stack(bytes: usize) -> Option<usize> {
 }
 
 /// Closes a file descriptor.
-pub fn close(fd: i32) -> isize {
+pub(crate) fn close(fd: i32) -> isize {
     checked(nr::CLOSE, [fd as usize, 0, 0, 0, 0, 0])
 }
 
 /// A connected pair of local sockets.
-pub fn socketpair(kind: i32) -> Result<(i32, i32), i32> {
+pub(crate) fn socketpair(kind: i32) -> Result<(i32, i32), i32> {
     let mut fds = [0_i32; 2];
     let result = checked(nr::SOCKETPAIR, [abi::AF_UNIX as usize, kind as usize, 0, fds.as_mut_ptr() as usize, 0, 0]);
     if result < 0 { Err(-result as i32) } else { Ok((fds[0], fds[1])) }
 }
 
 /// Sets an option that is a number.
-pub fn set_option(fd: i32, option: i32, value: i32) {
+pub(crate) fn set_option(fd: i32, option: i32, value: i32) {
     let arguments = [fd as usize, abi::SOL_SOCKET as usize, option as usize, &raw const value as usize, 4, 0];
     checked(nr::SETSOCKOPT, arguments);
 }
 
 /// Sends bytes without waiting.
-pub fn send(fd: i32, bytes: &[u8]) -> isize {
+pub(crate) fn send(fd: i32, bytes: &[u8]) -> isize {
     let flags = (abi::MSG_DONTWAIT | abi::MSG_NOSIGNAL) as usize;
     checked(nr::SENDTO, [fd as usize, bytes.as_ptr() as usize, bytes.len(), flags, 0, 0])
 }
 
 /// Writes bytes to a file.
-pub fn write(fd: i32, bytes: &[u8]) -> isize {
+pub(crate) fn write(fd: i32, bytes: &[u8]) -> isize {
     checked(nr::WRITE, [fd as usize, bytes.as_ptr() as usize, bytes.len(), 0, 0, 0])
 }
 
 /// Sends bytes without waiting, and passes a file descriptor with them if one is given.
-pub fn send_with(fd: i32, bytes: &[u8], passed: Option<i32>) -> isize {
+pub(crate) fn send_with(fd: i32, bytes: &[u8], passed: Option<i32>) -> isize {
     let mut part = IoVec { base: bytes.as_ptr().cast_mut(), len: bytes.len() };
     // The length is that of a `cmsghdr`, 16 bytes, and one descriptor.
     let mut control =
@@ -163,7 +163,7 @@ pub fn send_with(fd: i32, bytes: &[u8], passed: Option<i32>) -> isize {
 }
 
 /// Receives bytes without waiting. Returns their count, and the file descriptor that was passed with them, if any.
-pub fn receive_with(fd: i32, bytes: &mut [u8], cloexec: bool) -> Result<(usize, Option<i32>), i32> {
+pub(crate) fn receive_with(fd: i32, bytes: &mut [u8], cloexec: bool) -> Result<(usize, Option<i32>), i32> {
     let mut part = IoVec { base: bytes.as_mut_ptr(), len: bytes.len() };
     let mut control = abi::ControlFd { len: 0, level: 0, kind: 0, fd: -1, rest: 0 };
     let mut message = MsgHdr {
@@ -185,16 +185,16 @@ pub fn receive_with(fd: i32, bytes: &mut [u8], cloexec: bool) -> Result<(usize, 
 }
 
 /// Ends the process.
-pub fn exit(code: i32) -> ! {
+pub(crate) fn exit(code: i32) -> ! {
     loop {
         checked(nr::EXIT_GROUP, [code as usize, 0, 0, 0, 0, 0]);
     }
 }
 
 /// Returns the result of a system call that has failed with this `errno`.
-pub const fn failed(error: i32) -> isize {
+pub(crate) const fn failed(error: i32) -> isize {
     -(error as isize)
 }
 
 /// The result of a non-blocking call that would have to wait.
-pub const WOULD_WAIT: isize = failed(errno::EAGAIN);
+pub(crate) const WOULD_WAIT: isize = failed(errno::EAGAIN);

@@ -58,7 +58,7 @@ fn is_own(id: usize) -> bool {
 }
 
 /// `setpriority`
-pub fn set_priority([_, id, nice, ..]: Arguments) -> isize {
+pub(crate) fn set_priority([_, id, nice, ..]: Arguments) -> isize {
     if !is_own(id) {
         return if crate::life::life().member(id as i32).is_some() { 0 } else { failed(errno::ESRCH) };
     }
@@ -67,7 +67,7 @@ pub fn set_priority([_, id, nice, ..]: Arguments) -> isize {
 }
 
 /// `getpriority`. As in the kernel, the result is 20 minus the nice value.
-pub fn priority([_, id, ..]: Arguments) -> isize {
+pub(crate) fn priority([_, id, ..]: Arguments) -> isize {
     if is_own(id) { (20 - NICE.load(Relaxed)) as isize } else { failed(errno::ESRCH) }
 }
 
@@ -75,7 +75,7 @@ pub fn priority([_, id, ..]: Arguments) -> isize {
 ///
 /// # Safety
 /// `out` is null or points to an aligned, writable `int`.
-pub unsafe fn parameters([_, out, ..]: Arguments) -> isize {
+pub(crate) unsafe fn parameters([_, out, ..]: Arguments) -> isize {
     // SAFETY: the caller guarantees an `int` or null at `out`.
     let Some(out) = (unsafe { (out as *mut i32).as_mut() }) else { return failed(errno::EINVAL) };
     *out = 0;
@@ -86,7 +86,7 @@ pub unsafe fn parameters([_, out, ..]: Arguments) -> isize {
 ///
 /// # Safety
 /// `new` and `old` are each null or point to a `struct rlimit`; that at `old` is writable.
-pub unsafe fn limit([id, which, new, old, ..]: Arguments) -> isize {
+pub(crate) unsafe fn limit([id, which, new, old, ..]: Arguments) -> isize {
     // SAFETY: the caller guarantees both pointers.
     if is_own(id) { unsafe { limits::exchange(which, new, old) } } else { failed(errno::ESRCH) }
 }
@@ -95,7 +95,7 @@ pub unsafe fn limit([id, which, new, old, ..]: Arguments) -> isize {
 ///
 /// # Safety
 /// `header` is null or points to a writable version and process, and `out` is null or has the room that this version needs.
-pub unsafe fn capabilities([header, out, ..]: Arguments) -> isize {
+pub(crate) unsafe fn capabilities([header, out, ..]: Arguments) -> isize {
     const VERSIONS: [u32; 3] = [0x1998_0330, 0x2007_1026, 0x2008_0522];
     // SAFETY: the caller guarantees two 32-bit numbers or null at `header`.
     let Some([version, id]) = (unsafe { (header as *mut [u32; 2]).as_mut() }) else { return failed(errno::EFAULT) };

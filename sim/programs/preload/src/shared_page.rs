@@ -19,7 +19,7 @@ pub const VARIABLE: &str = "DACAPO_SIMULATED";
 /// The most host names that a process can look up.
 pub const NAMES_MAX: usize = 256;
 /// The longest name of a host.
-pub const NAME_BYTES_MAX: usize = 55;
+pub(crate) const NAME_BYTES_MAX: usize = 55;
 
 /// The longest path of a working directory, with its zero.
 pub const DIRECTORY_BYTES_MAX: usize = 1_024;
@@ -68,7 +68,7 @@ pub struct SharedPage {
     pub clock_drift_ppb: AtomicI64,
     /// A signal that the process gets at its next turn; 0: none.
     pub signal: AtomicU32,
-    /// How the host ended: 0 while it runs; otherwise [`ENDED`] with its exit code, or [`ABORTED`] with a signal.
+    /// How the host ended: 0 while it runs; otherwise `ENDED` with its exit code, or [`ABORTED`] with a signal.
     pub ended: AtomicU32,
     /// Counts the host's readings of a clock in this turn. After too many, time passes by itself.
     pub clock_reads: AtomicU32,
@@ -92,26 +92,26 @@ pub struct SharedPage {
     pub fates: [AtomicU32; FDS_MAX],
 }
 
-/// Sent as the port of [`Tell::Close`]: the socket has a connection, which is to be reset.
+/// Sent as the port of [`ControlKind::Close`]: the socket has a connection, which is to be reset.
 pub const ABORTS: u32 = u32::MAX;
 
-/// Sent instead of a [`Tell`]: the [`Tuning`](crate::sockets::Tuning) of the socket has changed.
+/// Sent instead of a [`ControlKind`]: the [`Tuning`](crate::sockets::Tuning) of the socket has changed.
 pub const TUNED: u32 = 0x100;
 
-/// Sent instead of a [`Tell`]: the socket wants `port`. Its entry in `fates` is to say whether connections still use that port.
+/// Sent instead of a [`ControlKind`]: the socket wants `port`. Its entry in `fates` is to say whether connections still use that port.
 pub const WANTS_PORT: u32 = 0x101;
 
 /// In `fates`: the socket's connection was established.
 pub const CONNECTED: u32 = u32::MAX;
 /// In `ended`: the host has exited, and the low bits are its exit code.
-pub const ENDED: u32 = 0x100;
+pub(crate) const ENDED: u32 = 0x100;
 /// In `ended`: the host was killed, and the low bits are the signal.
 pub const ABORTED: u32 = 0x200;
 
-/// The kind of a message from a process to its supervisor. `port`, `address` and `local` are fields of `Told`.
+/// The kind of a message from a process to its supervisor. `port`, `address` and `local` are fields of `ControlMessage`.
 #[repr(u32)]
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Tell {
+pub enum ControlKind {
     /// A socket was created. Its other end is passed with the message.
     Socket = 1,
     /// The socket listens at `port` of `address`.
@@ -126,7 +126,7 @@ pub enum Tell {
     Bind = 6,
 }
 
-impl Tell {
+impl ControlKind {
     /// From its number.
     pub const fn of(number: u32) -> Option<Self> {
         Some(match number {
@@ -144,8 +144,8 @@ impl Tell {
 /// One message over the control socket.
 #[repr(C)]
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct Told {
-    /// A [`Tell`].
+pub struct ControlMessage {
+    /// A [`ControlKind`].
     pub what: u32,
     /// The socket's number in this incarnation of the host.
     pub socket: u32,
@@ -157,14 +157,14 @@ pub struct Told {
     pub port: u32,
     /// The connecting socket's own address and port.
     pub local: [u32; 2],
-    /// The address families: [`SHORT`], [`LONG`] or both.
+    /// The address families: [`SHORT`], `LONG` or both.
     pub families: u32,
 }
 
 /// The address family IPv4.
 pub const SHORT: u32 = 1;
 /// The address family IPv6. Its only address that is not IPv4-mapped is the loopback address.
-pub const LONG: u32 = 2;
+pub(crate) const LONG: u32 = 2;
 
 /// The description of an incoming connection, which the supervisor sends over the listening socket.
 #[repr(C)]
@@ -178,7 +178,7 @@ pub struct Caller {
     pub own: u32,
     /// The new socket's number. It is even, since those that a process creates are odd.
     pub number: u32,
-    /// [`SHORT`] or [`LONG`].
+    /// [`SHORT`] or `LONG`.
     pub families: u32,
 }
 
@@ -190,7 +190,7 @@ pub struct Stamp {
     pub address: u32,
     /// The port there.
     pub port: u32,
-    /// [`SHORT`] or [`LONG`].
+    /// [`SHORT`] or `LONG`.
     pub families: u32,
     /// If not 0, there is no payload, and this is the `errno` that an earlier datagram has met.
     pub error: u32,
@@ -215,6 +215,6 @@ macro_rules! bytes {
         }
     };
 }
-bytes!(Told);
+bytes!(ControlMessage);
 bytes!(Caller);
 bytes!(Stamp);

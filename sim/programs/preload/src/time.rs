@@ -56,7 +56,7 @@ fn ahead_ns(page: &SharedPage, now_ns: u64) -> i64 {
 }
 
 /// Returns what a clock of the host shows when the run's time is `now_ns`.
-pub fn shows(clock: i32, now_ns: u64) -> i64 {
+pub(crate) fn shows(clock: i32, now_ns: u64) -> i64 {
     let Some(page) = threads::shared_page() else { return 0 };
     let ahead = ahead_ns(page, now_ns);
     let passed = now_ns as i64 + ahead;
@@ -69,12 +69,12 @@ pub fn shows(clock: i32, now_ns: u64) -> i64 {
 }
 
 /// Returns the run's time at which a clock of the host will show `shown_ns`.
-pub fn time_of(clock: i32, shown_ns: i64) -> u64 {
+pub(crate) fn time_of(clock: i32, shown_ns: i64) -> u64 {
     after(shown_ns.saturating_sub(shows(clock, host_ns())))
 }
 
 /// Reads a clock for the program, which takes a little simulated time.
-pub fn read(me: usize, clock: i32) -> Timespec {
+pub(crate) fn read(me: usize, clock: i32) -> Timespec {
     let shown = shows(clock, next_reading_ns(me));
     if clock != abi::CLOCK_MONOTONIC {
         return Timespec::of_ns(shown);
@@ -93,7 +93,7 @@ pub(crate) fn counter(me: usize) -> u64 {
 }
 
 /// Returns the run's time at which `ns` will have passed on the host's clock. That takes longer if the clock is slow.
-pub fn after(ns: i64) -> u64 {
+pub(crate) fn after(ns: i64) -> u64 {
     let Ok(ns @ 1..) = u64::try_from(ns) else { return threads::now_ns() };
     let lag_ns = match threads::shared_page().map_or(0, |page| page.clock_drift_ppb.load(Relaxed)) {
         // A clock that loses `-ppb` nanoseconds in a second needs `ns * -ppb / (10^9 + ppb)` more.
@@ -107,7 +107,7 @@ pub fn after(ns: i64) -> u64 {
 ///
 /// # Safety
 /// `rest` is null or points to an aligned, writable `Timespec`, until this returns.
-pub unsafe fn sleep(me: usize, time: Timespec, rest: usize) -> isize {
+pub(crate) unsafe fn sleep(me: usize, time: Timespec, rest: usize) -> isize {
     let due_ns = after(time.ns());
     let woken = threads::wait(me, Wait::Time, Some(due_ns));
     let left = due_ns.saturating_sub(host_ns());
@@ -125,7 +125,7 @@ pub unsafe fn sleep(me: usize, time: Timespec, rest: usize) -> isize {
 ///
 /// # Safety
 /// `rest` is null or points to an aligned, writable `Timespec`, until this returns.
-pub unsafe fn sleep_until(me: usize, clock: i32, flags: i32, time: Timespec, rest: usize) -> isize {
+pub(crate) unsafe fn sleep_until(me: usize, clock: i32, flags: i32, time: Timespec, rest: usize) -> isize {
     if flags & abi::TIMER_ABSTIME == 0 {
         // SAFETY: the caller guarantees that `rest` is null or points to a writable `Timespec`, which is all that
         // `sleep` requires.
@@ -145,7 +145,7 @@ const CONTENDED: usize = 2;
 /// # Safety
 /// For the operations that wait or requeue, `word` points to an aligned `u32` that is changed only atomically. For
 /// those that wait, `time` is null or points to an aligned `Timespec`.
-pub unsafe fn futex(me: usize, [word, operation, value, time, other, bits]: Arguments) -> isize {
+pub(crate) unsafe fn futex(me: usize, [word, operation, value, time, other, bits]: Arguments) -> isize {
     let operation = operation as i32;
     let command = operation & !(abi::FUTEX_PRIVATE_FLAG | abi::FUTEX_CLOCK_REALTIME);
     let has_bits = matches!(command, abi::FUTEX_WAIT_BITSET | abi::FUTEX_WAKE_BITSET);

@@ -1,6 +1,5 @@
 //! Simulated timers: their common type, and the POSIX timers, `alarm` and `setitimer`, which send signals.
 
-pub use crate::descriptors::kind::timerfd::{create, set_or_get};
 use crate::{
     abi::{self, Timespec, errno, nr},
     descriptors,
@@ -80,13 +79,13 @@ impl Timer {
 }
 
 /// Returns when the next timer of this process expires.
-pub fn due_ns() -> Option<u64> {
+pub(crate) fn due_ns() -> Option<u64> {
     let timers = POSIX[..POSIX_USED.get()].iter().map(|(timer, _)| timer).chain([&own().alarm]);
     timers.filter_map(|timer| timer.get().due_ns()).chain(descriptors::due_ns()).min()
 }
 
 /// Sends the signals of the timers that are due.
-pub fn expire(now_ns: u64) {
+pub(crate) fn expire(now_ns: u64) {
     let expires = |cell: &TurnCell<Timer>| {
         let mut timer = cell.get();
         let count = timer.expire(now_ns);
@@ -180,7 +179,7 @@ pub(crate) unsafe fn control_posix(number: usize, [id, second, new, old, ..]: Ar
 }
 
 /// `alarm`
-pub fn alarm(seconds: usize) -> isize {
+pub(crate) fn alarm(seconds: usize) -> isize {
     let [left, _] = own().alarm.get().remaining();
     let due_ns = if seconds == 0 { 0 } else { time::after(seconds as i64 * 1_000_000_000) };
     own().alarm.set(Timer { due_ns, ..Timer::default() });
@@ -191,7 +190,7 @@ pub fn alarm(seconds: usize) -> isize {
 ///
 /// # Safety
 /// `new` is null or points to an aligned `itimerval`, and `old` is null or points to a writable one.
-pub unsafe fn set_interval([which, new, old, ..]: Arguments) -> isize {
+pub(crate) unsafe fn set_interval([which, new, old, ..]: Arguments) -> isize {
     if which != 0 {
         return crate::process::refuses(b"a timer of work", errno::EINVAL);
     }

@@ -6,7 +6,6 @@
 
 use core::{ops::Range, sync::atomic::Ordering::Relaxed};
 
-pub use crate::signals::actions::action;
 use crate::{
     abi::{self, nr},
     calls, filter, fixup, gate,
@@ -28,7 +27,7 @@ static STACK: TurnCell<SignalStack> = TurnCell::new([0; 3]);
 static CODE: TurnCell<[usize; 2]> = TurnCell::new([0; 2]);
 
 /// Starts trapping this process's system calls. Returns whether the kernel has accepted the seccomp filter.
-pub fn begin() -> bool {
+pub(crate) fn begin() -> bool {
     catch_signals();
     processor::guard_counter();
     filter::install()

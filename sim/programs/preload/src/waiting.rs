@@ -38,12 +38,12 @@ static IDLE_POLLS: AtomicU32 = AtomicU32::new(0);
 const INTERRUPTED: isize = raw::failed(abi::errno::EINTR);
 
 /// Clears what is cached about a file descriptor, which now refers to something else.
-pub fn forget(fd: i32) {
+pub(crate) fn forget(fd: i32) {
     descriptor(fd).inspect(|known| known.invalidate());
 }
 
 /// Records that a file descriptor is a file, which never blocks.
-pub fn is_file(fd: i32) {
+pub(crate) fn is_file(fd: i32) {
     descriptor(fd).inspect(|known| known.file_type.set(FileType::File));
 }
 
@@ -67,12 +67,12 @@ fn file_type(fd: i32) -> FileType {
 }
 
 /// Invalidates the cached flags of all descriptors in all processes, because the flags of some open file have changed.
-pub fn forget_flags() {
+pub(crate) fn forget_flags() {
     life().counters.flag_changes.change(|changes| (changes + 1) % (u32::MAX >> 1));
 }
 
 /// Whether a file descriptor is in blocking mode.
-pub fn blocks(fd: i32) -> bool {
+pub(crate) fn blocks(fd: i32) -> bool {
     // The lowest bit of the cache is the answer. Above it is the count of flag changes at which it was valid, plus one.
     let cached = descriptor(fd).map(|cached| &cached.blocks);
     let changes = life().counters.flag_changes.get() + 1;
@@ -88,7 +88,7 @@ pub fn blocks(fd: i32) -> bool {
 }
 
 /// Waits until a file descriptor is ready, the deadline has passed, or a signal arrives.
-pub fn until_ready(me: usize, fd: i32, events: i16, due_ns: Option<u64>) -> Woken {
+pub(crate) fn until_ready(me: usize, fd: i32, events: i16, due_ns: Option<u64>) -> Woken {
     let mut fds = [PollFd { fd, events, revents: 0 }];
     while raw::poll(&mut fds) == 0 {
         if due_ns.is_some_and(|due| due <= threads::now_ns()) {
@@ -133,7 +133,7 @@ fn retry_io(me: usize, fd: i32, events: i16, may_wait: bool, mut call: impl FnMu
 /// # Safety
 /// `number` is one of these calls. Its buffer, or its aligned array of `IoVec`s and each buffer in that, has the stated
 /// length, is writable if the call reads, and stays valid while the call waits.
-pub unsafe fn transfer(me: usize, number: usize, arguments: Arguments) -> isize {
+pub(crate) unsafe fn transfer(me: usize, number: usize, arguments: Arguments) -> isize {
     let fd = arguments[0] as i32;
     let events = if matches!(number, nr::READ | nr::READV) { POLLIN } else { POLLOUT };
     // SAFETY: the caller guarantees the buffer.
@@ -215,7 +215,7 @@ unsafe fn write_pipe(me: usize, number: usize, arguments @ [fd, base, length, ..
 /// `number` is one of these calls. Its buffer, address and address length, or its aligned `msghdr` and all that it
 /// points to, are valid until this returns, and writable if the call receives. The `msghdr` is written to even for
 /// `sendmsg`.
-pub unsafe fn message(me: usize, number: usize, arguments: Arguments) -> isize {
+pub(crate) unsafe fn message(me: usize, number: usize, arguments: Arguments) -> isize {
     let [fd, base, len, flags, name, name_len] = arguments;
     let events = if matches!(number, nr::RECVFROM | nr::RECVMSG) { POLLIN } else { POLLOUT };
     // SAFETY: the caller guarantees the `msghdr` at `base`, or else the buffer, the address and, for `recvfrom`, the
@@ -423,7 +423,7 @@ fn peek_all(me: usize, fd: i32, mut available: isize, wanted: isize, mut peek: i
 /// # Safety
 /// `first` points to `count` aligned, writable `mmsghdr`s. What each points to is valid until this returns, and
 /// writable for `recvmmsg`.
-pub unsafe fn messages(me: usize, number: usize, [fd, first, count, flags, ..]: Arguments) -> isize {
+pub(crate) unsafe fn messages(me: usize, number: usize, [fd, first, count, flags, ..]: Arguments) -> isize {
     let events = if number == nr::RECVMMSG { POLLIN } else { POLLOUT };
     let mut flags = flags as i32;
     for done in 0..count {
@@ -460,7 +460,7 @@ pub(crate) fn count_idle_poll(me: usize) {
 ///
 /// # Safety
 /// `events` points to `max` writable `epoll_event`s, until this returns.
-pub unsafe fn epoll(me: usize, [fd, events, max, ms, ..]: Arguments) -> isize {
+pub(crate) unsafe fn epoll(me: usize, [fd, events, max, ms, ..]: Arguments) -> isize {
     let due_ns = due_in(ms as i32);
     loop {
         // SAFETY: the kernel writes at most `max` events to `events`, for which the caller guarantees room. The signal
@@ -488,7 +488,7 @@ pub unsafe fn epoll(me: usize, [fd, events, max, ms, ..]: Arguments) -> isize {
 ///
 /// # Safety
 /// `first` is null or points to `count` aligned, writable `PollFd`s that nothing else uses until this returns.
-pub unsafe fn poll(me: usize, first: usize, count: usize, due_ns: Option<u64>) -> isize {
+pub(crate) unsafe fn poll(me: usize, first: usize, count: usize, due_ns: Option<u64>) -> isize {
     let fds: &mut [PollFd] = match first as *mut PollFd {
         first if first.is_null() || count == 0 => &mut [],
         // SAFETY: `first` is not null, so the caller guarantees `count` writable `PollFd`s for this call alone.
@@ -514,7 +514,7 @@ pub unsafe fn poll(me: usize, first: usize, count: usize, due_ns: Option<u64>) -
 ///
 /// # Safety
 /// `first` is null or points to `count` aligned, writable `PollFd`s that nothing else uses until this returns.
-pub unsafe fn poll_ms(me: usize, [first, count, ms, ..]: Arguments) -> isize {
+pub(crate) unsafe fn poll_ms(me: usize, [first, count, ms, ..]: Arguments) -> isize {
     // SAFETY: the caller guarantees null or `count` writable `PollFd`s at `first`, which is all that `poll` requires.
     unsafe { poll(me, first, count, due_in(ms as i32)) }
 }
@@ -524,7 +524,7 @@ pub unsafe fn poll_ms(me: usize, [first, count, ms, ..]: Arguments) -> isize {
 /// # Safety
 /// `first` is null or points to `count` aligned, writable `PollFd`s that nothing else uses until this returns. `time`
 /// is null or points to an aligned `Timespec`.
-pub unsafe fn ppoll(me: usize, [first, count, time, ..]: Arguments) -> isize {
+pub(crate) unsafe fn ppoll(me: usize, [first, count, time, ..]: Arguments) -> isize {
     // SAFETY: the caller guarantees a `Timespec` or null at `time`, and null or `count` writable `PollFd`s at `first`.
     unsafe {
         let due_ns = (time as *const Timespec).as_ref().map(|time| time::after(time.ns()));
@@ -537,7 +537,7 @@ pub unsafe fn ppoll(me: usize, [first, count, time, ..]: Arguments) -> isize {
 /// # Safety
 /// Each set is null or points to `count` writable bits, rounded up to whole 64-bit words, until this returns. `time` is
 /// null or points to two aligned, writable `i64`s, which get the time that is left.
-pub unsafe fn select(me: usize, arguments @ [.., time, _]: Arguments, unit_ns: i64) -> isize {
+pub(crate) unsafe fn select(me: usize, arguments @ [.., time, _]: Arguments, unit_ns: i64) -> isize {
     let time = time as *mut [i64; 2];
     // SAFETY: the caller guarantees the sets and the time, which is written only if it has changed.
     unsafe {

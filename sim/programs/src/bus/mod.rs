@@ -27,7 +27,7 @@ use dacapo_core::{
     trace::{self, Frame, Record, What},
     wire::ToBus,
 };
-use dacapo_harness::cast;
+use dacapo_harness::basics::cast;
 use dacapo_service::{Client, Method};
 use serde_json::Value;
 use tokio::{

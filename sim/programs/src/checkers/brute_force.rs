@@ -2,7 +2,7 @@
 //! register is in `tests`.
 
 use dacapo_core::trace::history::{EntryType, History, NULL, Operation};
-use dacapo_harness::draw::Stream;
+use dacapo_harness::basics::draw::Stream;
 
 use super::{Checker, Flaw, tests::checking};
 

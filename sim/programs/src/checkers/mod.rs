@@ -34,7 +34,7 @@ use dacapo_core::trace::{
     Record,
     history::{EntryType, History, NULL, Operation, told},
 };
-use dacapo_harness::{engine::phases::beyond_limits, simulation::Eventually};
+use dacapo_harness::{entry::simulation::Eventually, runs::engine::phases::beyond_limits};
 use dacapo_properties::{Property, Verdict, Violation};
 
 use self::delays::Delays;
@@ -281,8 +281,7 @@ impl CheckerRun {
     fn judge(&self) -> Result<u64, Flaw> {
         let Self { checker, history, delays, .. } = self;
         if !history.operations.iter().any(|operation| checker.knows(operation)) {
-            let others =
-                checker.unknown(history.operations.iter()).map(|it| format!(", only {it}")).unwrap_or_default();
+            let others = checker.unknown(history.operations.iter()).map_or_default(|it| format!(", only {it}"));
             return Err(Flaw::Undecided(format!(
                 "no client has printed an operation that it knows ({}){others}; print one JSON object a line, such as \
                  {{\"process\":0,\"type\":\"invoke\",\"f\":\"{}\",\"value\":3}}",
@@ -294,7 +293,7 @@ impl CheckerRun {
         history.operations.iter().for_each(|it| keys.entry(it.invoked.key.as_deref()).or_default().push(it));
         let (mut checks, mut first_undecided) = (0, None);
         for (name, operations) in keys {
-            let label = name.map(|name| format!(" of {}", told(name))).unwrap_or_default();
+            let label = name.map_or_default(|name| format!(" of {}", told(name)));
             let healed_step = history.healed.unwrap_or(u64::MAX);
             let last_read = operations.iter().rfind(|it| ["read", "dequeue", "drain"].iter().any(|f| it.is(f)));
             // The client has waited as long as a usual run lasts, but the faults of this run have lasted longer.

@@ -7,7 +7,7 @@ use dacapo_core::{
         history::{Entry, EntryType, History, NULL, Operation},
     },
 };
-use dacapo_harness::draw::Stream;
+use dacapo_harness::basics::draw::Stream;
 use dacapo_properties::Property as _;
 use todc_utils::{
     linearizability::{
@@ -40,7 +40,7 @@ pub(super) fn checking(checker: Checker, text: &str) -> CheckerRun {
             [process, "fail"] => add(process, EntryType::Fail, "", None),
             [process, "info"] => add(process, EntryType::Info, "", None),
             [f, rest @ .., value] => {
-                add("whole", EntryType::Invoke, f, Some(value).filter(|_| rest.is_empty()));
+                add("whole", EntryType::Invoke, f, rest.is_empty().then_some(value));
                 add("whole", EntryType::Ok, f, Some(value));
             }
             other => panic!("{other:?}"),

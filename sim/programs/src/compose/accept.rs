@@ -1,6 +1,6 @@
 //! Reads the list `accept` of `x-dacapo`, which names the findings that fail no campaign.
 
-use dacapo_harness::simulation::Acceptance;
+use dacapo_harness::findings::acceptance::Acceptance;
 
 use super::{ComposeError, fields::Field};
 

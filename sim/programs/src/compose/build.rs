@@ -217,10 +217,7 @@ fn read_build(service: &str, field: &Field, project: &mut Project) -> Result<Bui
     }
     let pulls = is_on(&mut fields, "pull")?;
     for (name, key) in pairs(&mut fields, "ssh")? {
-        options.push(format!(
-            "--ssh={name}{}",
-            key.map(|key| format!("={}", project.path(&key).display())).unwrap_or_default()
-        ));
+        options.push(format!("--ssh={name}{}", key.map_or_default(|key| format!("={}", project.path(&key).display()))));
     }
     let mut variables = Vec::new();
     for item in fields.items("secrets")? {
@@ -285,7 +282,7 @@ mod tests {
 
     #[test]
     fn a_period_may_have_several_units() {
-        assert_eq!(["1w1d2m", "12", "h"].map(parse_period), [Some(Duration::from_secs(691_320)), None, None]);
+        assert_eq!(["1w1d2m", "12", "h"].map(parse_period), [Some(Duration::from_mins(8 * 24 * 60 + 2)), None, None]);
     }
 
     #[test]

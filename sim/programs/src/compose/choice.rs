@@ -127,7 +127,7 @@ pub(super) fn programs(
     }
     finder.sources.iter().for_each(Sources::trim);
     if !missing.is_empty() {
-        let offered = finder.sources.as_ref().map(Sources::names).unwrap_or_default();
+        let offered = finder.sources.as_ref().map_or_default(Sources::names);
         return Err(ComposeError(if options.pins.is_some() && !options.renews {
             missing_pins_error(&missing, options)
         } else {
@@ -143,7 +143,7 @@ pub(super) fn programs(
 fn substitution(service: &Service, what: &str, why: &str) -> String {
     let mut lines = why.lines().map(|line| line.trim_start_matches([' ', '|'])).filter(|line| !line.is_empty());
     let failure = lines.next().unwrap_or_default();
-    let reason = lines.next_back().map(|reason| format!(" ({reason})")).unwrap_or_default();
+    let reason = lines.next_back().map_or_default(|reason| format!(" ({reason})"));
     format!(
         "{} runs {what}, since {failure}{reason}; let the container tool get the image, or name an archive that has it",
         service.name

@@ -111,7 +111,7 @@ impl Image<'_> {
             self.copy_source(wanted).or_else(|| Some(wanted.clone()))
         };
         let found_in_context = named(words, self.context);
-        let found_in_real = real.as_ref().map(|it| named(words, it)).unwrap_or_default();
+        let found_in_real = real.as_ref().map_or_default(|it| named(words, it));
         // A command that names no file may still need its folder, as `npm start` does.
         let is_found = if real.as_deref() == Some(self.context) {
             is_mounted && !found_in_context.iter().any(|word| word.starts_with("..")) && !self.loses_packages(wanted)

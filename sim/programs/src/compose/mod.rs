@@ -61,7 +61,7 @@ use std::{
 };
 
 use dacapo_core::{duration, text_file};
-use dacapo_harness::{Family, plan::parse_date, simulation::Acceptance};
+use dacapo_harness::{Family, findings::acceptance::Acceptance, plans::plan::parse_date};
 
 pub use self::options::ComposeOptions;
 pub(crate) use self::options::{Origin, pins_in};
@@ -106,7 +106,7 @@ pub struct ComposeError(String);
 /// use dacapo_programs::{Compose, prelude::*};
 ///
 /// Simulation::of_compose(&Compose::read(["compose.yaml"])?).check(seeds(20));
-/// # Ok::<(), dacapo_programs::ComposeError>(())
+/// # Ok::<(), crate::ComposeError>(())
 /// ```
 #[derive(Debug, Clone)]
 pub struct Compose {

@@ -4,7 +4,7 @@
 //! those mean something else, as `customer-0` does, plans and reports call the service `NAME-service`.
 
 use dacapo_core::ServiceName;
-use dacapo_harness::cast;
+use dacapo_harness::basics::cast;
 
 use super::{
     ComposeError, Project,

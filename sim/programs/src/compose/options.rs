@@ -7,7 +7,7 @@ use std::{
 };
 
 use dacapo_core::text_file;
-use dacapo_harness::{Plan, plan::ImagePin};
+use dacapo_harness::{Plan, plans::plan::ImagePin};
 
 use super::{Compose, ComposeError};
 use crate::images::{self, CARRIED_IMAGES, Sources};

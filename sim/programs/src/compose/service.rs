@@ -98,7 +98,7 @@ impl Service {
         (spec.is_client, spec.restart) = (is_client, restart);
         super::health::read(fields.map("healthcheck")?, &mut spec, &mut project.notes)?;
         networks::read(&mut fields, &mut ours, &mut spec, project)?;
-        spec.published = fields.take("ports").as_ref().map(super::test::ports).unwrap_or_default();
+        spec.published = fields.take("ports").as_ref().map_or_default(super::test::ports);
         let context = |build: &Field| Ok(project.path(&build.fields()?.text("context")?.unwrap_or_default()));
         let service = Self {
             name: spec.service.clone(),

@@ -6,7 +6,7 @@ mod loading;
 
 use std::{fs, path::PathBuf};
 
-use dacapo_harness::draw::Stream;
+use dacapo_harness::basics::draw::Stream;
 
 use super::{Compose, ComposeError};
 use crate::system::{Condition, HostSpec};

@@ -2,7 +2,7 @@
 
 use std::{cell::Cell, time::Duration};
 
-use dacapo_harness::plan::Hold;
+use dacapo_harness::plans::plan::Hold;
 use tokio::time::{Instant, sleep};
 
 use crate::{

@@ -33,8 +33,9 @@ use dacapo_core::{
     trace::{InProgram, Record, What},
 };
 use dacapo_harness::{
-    Harm, Plan, Settings, cast,
-    engine::{
+    Harm, Plan, Settings,
+    basics::cast,
+    runs::engine::{
         asking,
         chance::Chance,
         pending_operations::{Next, PendingOperations},
@@ -379,7 +380,7 @@ impl Customers {
 
 /// Completes an operation with its response, which later operations may use.
 fn complete(pending: &mut PendingOperations, id: u64, response: &Response) {
-    pending.heard(id, &response.body);
-    pending.heard_headers(id, &response.headers);
+    pending.store_body(id, &response.body);
+    pending.store_headers(id, &response.headers);
     pending.answered(id, response.status);
 }

@@ -5,7 +5,7 @@
 
 use std::ops::Range;
 
-use dacapo_harness::{Plan, Trigger, fault::points};
+use dacapo_harness::{Plan, Trigger, plans::fault::points};
 
 /// How long a customer waits while no fault is active. After one such timeout, it waits twice as long.
 const LONG_WAIT_US: u64 = 60_000_000;

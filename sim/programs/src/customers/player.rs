@@ -12,7 +12,7 @@ use std::{
 use dacapo_core::{ServiceName, trace::What};
 use dacapo_harness::{
     Harm,
-    plan::{Aim, Circumstance, Piece, Trial, TrialRequest},
+    plans::plan::{Aim, Circumstance, Piece, Trial, TrialRequest},
 };
 use dacapo_picture::words::clipped;
 use tokio::{

@@ -6,7 +6,7 @@ use dacapo_core::{
     NodeName,
     details::{Encoding, RequestDetails},
 };
-use dacapo_harness::engine::asking;
+use dacapo_harness::runs::engine::asking;
 use dacapo_properties::Operation;
 
 /// What all attempts at an operation have in common. Its texts have earlier responses filled in, and carry no details.

@@ -14,7 +14,7 @@ use std::{
 };
 
 use dacapo_core::{ServiceName, digest::digest_of};
-use dacapo_harness::{Plan, plan::Trial};
+use dacapo_harness::{Plan, plans::plan::Trial};
 use dacapo_properties::Scenario;
 
 use super::Engine;

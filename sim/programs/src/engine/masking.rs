@@ -5,11 +5,13 @@
 use std::{collections::BTreeSet, fs, path::Path};
 
 use dacapo_core::trace::{InProgram, Record, What};
-use dacapo_harness::{Plan, recorder::Recorded};
+use dacapo_harness::{Plan, runs::recorder::Recorded};
 
 use crate::{
-    observe::protocols::secrets::{self, PlanSecrets, is_distinctive, is_secret, without},
-    observe::story::PATH_TOKENS_MAX,
+    observe::{
+        protocols::secrets::{self, PlanSecrets, is_distinctive, is_secret, without},
+        story::PATH_TOKENS_MAX,
+    },
     root::MountSource,
     system::HostSpec,
 };

@@ -3,9 +3,11 @@
 use dacapo_core::{Limits, Timestamp};
 use dacapo_harness::{
     Harm, Outcome, Plan, PlanError, RunOptions,
-    engine::{Carried, phases},
-    recorder::Recorder,
-    verify::Calls,
+    runs::{
+        engine::{Carried, phases},
+        recorder::Recorder,
+        run::calls::Calls,
+    },
 };
 use dacapo_properties::{
     Judge, Judged, Scenario, Violation,

@@ -3,7 +3,7 @@
 
 use std::{io, path::Path, sync::PoisonError};
 
-use dacapo_harness::{Plan, PlanError, Settings, plan};
+use dacapo_harness::{Plan, PlanError, Settings, plans::plan};
 use dacapo_properties::Scenario;
 
 use super::Engine;

@@ -3,7 +3,7 @@
 //! Such runs begin from the preparation of the unchanged system, so every host keeps its index.
 
 use dacapo_core::ServiceName;
-use dacapo_harness::cast;
+use dacapo_harness::basics::cast;
 
 use crate::system::{FirstStart, Presence, Restart, SystemSpec};
 

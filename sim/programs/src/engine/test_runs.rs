@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use dacapo_core::trace::{InProgram, What};
-use dacapo_harness::{Plan, RunOptions, secrets::masked};
+use dacapo_harness::{Plan, RunOptions, plans::secrets::masked};
 use dacapo_properties::{Moment, Scenario};
 
 use super::{Engine, Run};

@@ -30,7 +30,9 @@ use dacapo_core::{
     trace::{InProgram, What},
 };
 use dacapo_harness::{
-    Outcome, Plan, PlanError, Profile, RunOptions, Runner, recorder::Keep, simulation::SetupError, verify::Calls,
+    Outcome, Plan, PlanError, Profile, RunOptions, Runner,
+    entry::simulation::SetupError,
+    runs::{recorder::Keep, run::calls::Calls},
 };
 use dacapo_properties::Scenario;
 

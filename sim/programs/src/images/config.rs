@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use dacapo_harness::plan::ImagePin;
+use dacapo_harness::plans::plan::ImagePin;
 use serde::{Deserialize, Deserializer, Serialize, de::IgnoredAny};
 use sha2::{Digest as _, Sha256};
 
@@ -114,7 +114,7 @@ pub(super) fn own_platform() -> &'static str {
 }
 
 pub(super) fn digest(bytes: &[u8]) -> String {
-    format!("sha256:{:x}", Sha256::digest(bytes))
+    format!("sha256:{}", dacapo_core::access::hex(&Sha256::digest(bytes)))
 }
 
 /// Whether a number is unset. A tool may write a zero for that, or omit the field.

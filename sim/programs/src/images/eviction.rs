@@ -66,7 +66,7 @@ impl Store {
     /// Returns the layer folders of a cache entry. An entry written by version 0.2 has none.
     fn layers_of_entry(&self, entry: &Path) -> Vec<PathBuf> {
         let config = config_in(entry).filter(|_| cache::has_prefix(entry, IMAGE));
-        config.map(|config| self.layers(&config)).unwrap_or_default()
+        config.map_or_default(|config| self.layers(&config))
     }
 }
 

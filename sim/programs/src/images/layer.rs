@@ -87,7 +87,7 @@ impl Layer {
         // The digest also covers what follows the last member.
         header_left.set(u64::MAX);
         io::copy(&mut tar.into_inner(), &mut io::sink())?;
-        if format!("sha256:{:x}", hash.finalize()) != digest {
+        if format!("sha256:{}", dacapo_core::access::hex(&hash.finalize())) != digest {
             return Err(io::Error::other(format!("its layer {number} does not fit its digest")));
         }
         fs::write(folder.join(MEMBERS_FILE), serde_json::to_vec(&layer.members)?)?;

@@ -36,7 +36,7 @@ use std::{
 };
 
 use dacapo_core::readable::readable;
-use dacapo_harness::plan::ImagePin;
+use dacapo_harness::plans::plan::ImagePin;
 
 pub(crate) use self::{
     config::Settings,

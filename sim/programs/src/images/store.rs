@@ -14,7 +14,7 @@ use std::{
 };
 
 use dacapo_core::digest::digest_of;
-use dacapo_harness::plan::ImagePin;
+use dacapo_harness::plans::plan::ImagePin;
 
 use super::{
     Image, announce,

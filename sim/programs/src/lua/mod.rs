@@ -8,13 +8,15 @@ mod aliases;
 mod tests;
 
 use dacapo_core::ServiceName;
-use dacapo_harness::lua::WorkloadScenario;
+use dacapo_harness::entry::lua::WorkloadScenario;
 use dacapo_properties::{
     Operation, Property, Scenario, ServiceSpec,
     scenario::{Draw, DrawnWorkload},
 };
-use dacapo_service::invariants::Declarations;
-use dacapo_service::lua::{LuaSettings, LuaWorkload, Script, ScriptError};
+use dacapo_service::{
+    invariants::Declarations,
+    lua::{LuaSettings, LuaWorkload, Script, ScriptError},
+};
 use serde_json::Value;
 
 use self::aliases::ServiceAliases;

@@ -41,7 +41,10 @@ fn scenario(text: &str) -> Result<AliasedWorkload, String> {
 #[test]
 fn customers_read_in_the_end_what_the_script_names() {
     let scenario = scenario(WORKLOAD).expect("it is right");
-    let asked = scenario.workload(&mut dacapo_harness::draw::Stream::new(1, "test"), 1, 1, 1_000_000).expect("it is right").operations;
+    let asked = scenario
+        .workload(&mut dacapo_harness::basics::draw::Stream::new(1, "test"), 1, 1, 1_000_000)
+        .expect("it is right")
+        .operations;
     assert_eq!((asked[0].method, asked[0].body.as_str()), (Method::Put, "7"));
     let read = scenario.inspections(&asked, 0).unwrap();
     assert_eq!((read[0].method, read[0].path.as_str(), read[0].body.as_str()), (Method::Get, "/notes/1", ""));

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use dacapo_core::ServiceName;
-use dacapo_harness::plan::Step;
+use dacapo_harness::plans::plan::Step;
 use serde::{Deserialize, Serialize};
 
 use super::{Part, ScriptRun, databases::HiddenUse};

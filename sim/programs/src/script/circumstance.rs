@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use dacapo_harness::plan::{Circumstance, Piece, Trial, TrialRequest};
+use dacapo_harness::plans::plan::{Circumstance, Piece, Trial, TrialRequest};
 
 use super::{Move, Part, REST_US, SETTLE_US, SendMode, Stage, Writer};
 

@@ -2,7 +2,7 @@
 //!
 //! Each has a *patient* form with longer waits, which must confirm what the usual form shows.
 
-use dacapo_harness::plan::TrialRequest;
+use dacapo_harness::plans::plan::TrialRequest;
 
 use super::{LONG_REST_US, Move, Part, REST_US, SETTLE_US, SendMode, Stage, Writer};
 

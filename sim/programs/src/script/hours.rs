@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use dacapo_harness::plan::{Aim, Hold, ScheduledJob, Trial};
+use dacapo_harness::plans::plan::{Aim, Hold, ScheduledJob, Trial};
 use dacapo_picture::words::count;
 use serde::{Deserialize, Serialize};
 

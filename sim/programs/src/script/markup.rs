@@ -3,7 +3,7 @@
 //! The list is flat because pages leave elements unclosed, and may nest without limit. An element is classified by a short
 //! selector, which stays the same when a message or a row appears before it.
 
-use dacapo_harness::plan::PathStep;
+use dacapo_harness::plans::plan::PathStep;
 use tl::{HTMLTag, ParserOptions};
 
 use super::{

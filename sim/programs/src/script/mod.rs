@@ -23,7 +23,7 @@ pub(crate) mod words;
 use std::collections::{BTreeMap, BTreeSet};
 
 use dacapo_core::{NodeName, ServiceName};
-use dacapo_harness::plan::{Aim, Piece, Trial, TrialRequest};
+use dacapo_harness::plans::plan::{Aim, Piece, Trial, TrialRequest};
 use serde::{Deserialize, Serialize};
 
 pub(crate) use self::{

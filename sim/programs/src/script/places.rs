@@ -96,7 +96,7 @@ pub(crate) fn leaves(value: &Value, path: &str, found: &mut Vec<(String, String)
         Value::Array(items) => {
             for (n, item) in items.iter().enumerate() {
                 let label = LABELS.iter().find_map(|name| item[name].as_str());
-                let label = label.map(|label| format!("{LABELLED}{}", digest_of(0, label))).unwrap_or_default();
+                let label = label.map_or_default(|label| format!("{LABELLED}{}", digest_of(0, label)));
                 leaves(item, &format!("{path}.{n}{label}"), found);
             }
         }

@@ -2,7 +2,7 @@
 
 use dacapo_harness::{
     Plan, Settings,
-    plan::{self, Linux, StoreKind, Trial},
+    plans::plan::{self, Linux, StoreKind, Trial},
 };
 
 /// A run ends with its script or its test, and after this time at the latest.

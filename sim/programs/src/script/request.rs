@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
-use dacapo_harness::plan::{Piece, TrialRequest};
+use dacapo_harness::plans::plan::{Piece, TrialRequest};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 
 use super::{
@@ -35,7 +35,6 @@ pub(crate) fn filled(pieces: &[Piece], value: &mut dyn FnMut(&[u32], &str) -> Op
             let value = value(from, place).unwrap_or_else(|| or.clone());
             if *is_encoded { encoded(&value) } else { value }.into_bytes()
         }
-        other => unreachable!("{other:?} is of a later version, whose plans are refused"),
     };
     pieces.iter().flat_map(bytes).collect()
 }
@@ -169,7 +168,7 @@ pub(crate) fn path(request: &Message) -> &str {
 
 /// Returns a suffix such as ` (addOrder)` if this body calls a procedure.
 pub(crate) fn called_in(body: Vec<u8>) -> String {
-    procedure(&Message { body, ..Message::default() }).map(|(name, _)| format!(" ({name})")).unwrap_or_default()
+    procedure(&Message { body, ..Message::default() }).map_or_default(|(name, _)| format!(" ({name})"))
 }
 
 /// Where one path serves many procedures, as in GraphQL: returns the one that a request calls, and whether it only reads.

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use dacapo_core::digest::digest_of;
-use dacapo_harness::plan::FieldPath;
+use dacapo_harness::plans::plan::FieldPath;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 

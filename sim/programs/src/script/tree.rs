@@ -5,7 +5,7 @@
 use std::{collections::BTreeMap, ops::Range};
 
 use dacapo_core::digest::StableHasher;
-use dacapo_harness::plan::{FieldPath, PathStep};
+use dacapo_harness::plans::plan::{FieldPath, PathStep};
 use serde_json::Value;
 
 use super::{markup, places::is_token};

@@ -9,7 +9,7 @@ use std::{collections::BTreeSet, path::PathBuf};
 use dacapo_core::trace::{InProgram, What};
 use dacapo_harness::{
     Plan, Trigger,
-    plan::{Trial, TrialRequest},
+    plans::plan::{Trial, TrialRequest},
 };
 use serde::{Deserialize, Serialize};
 

@@ -4,7 +4,7 @@
 
 use std::{collections::BTreeSet, ops::Range};
 
-use dacapo_harness::plan::{FieldClass, WordForm};
+use dacapo_harness::plans::plan::{FieldClass, WordForm};
 
 use super::{
     places::is_token,

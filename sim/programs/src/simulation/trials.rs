@@ -6,9 +6,9 @@ use std::sync::Arc;
 
 use dacapo_harness::{
     Outcome, Plan, PlanError, Profile, RunOptions, Runner,
-    campaign::{extent::Extent, goal::Goal, tally::Tally},
-    simulation::{Check, CheckError, Checked, Environment, SetupError, Which},
-    verify::Calls,
+    campaigns::{extent::Extent, goal::Goal, tally::Tally},
+    entry::simulation::{Check, CheckError, Checked, Environment, SetupError, Which},
+    runs::run::calls::Calls,
 };
 use dacapo_properties::Scenario;
 

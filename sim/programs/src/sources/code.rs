@@ -1,7 +1,7 @@
 //! Reads what it can from a source file without knowing its language: lines, quoted texts, and functions by their indentation.
 
-use dacapo_harness::secrets::code::quoted;
-pub(super) use dacapo_harness::secrets::code::{QUOTES, shown, until_quote, words};
+use dacapo_harness::plans::secrets::code::quoted;
+pub(super) use dacapo_harness::plans::secrets::code::{QUOTES, shown, until_quote, words};
 
 /// At most this many lines of a call and its arguments are read.
 const CALL_LINES_MAX: usize = 12;

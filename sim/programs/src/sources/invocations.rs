@@ -7,7 +7,7 @@ use dacapo_core::{
     finding::Source,
     invocation::{INVOCATIONS_MAX, Invocation},
 };
-use dacapo_harness::secrets::masked;
+use dacapo_harness::plans::secrets::masked;
 use dacapo_picture::detail::meaning::Frame;
 use serde::Deserialize as _;
 use serde_json::Value;

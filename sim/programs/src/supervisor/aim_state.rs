@@ -9,8 +9,8 @@ use std::io;
 
 use dacapo_core::trace::What;
 use dacapo_harness::{
-    engine::phases::simulator,
-    plan::{Aim, Step},
+    basics::cast::simulator::simulator,
+    plans::plan::{Aim, Step},
 };
 
 use super::{Run, SECOND_NS, US_NS};

@@ -6,7 +6,7 @@ use dacapo_core::{
     NodeName,
     hooks::{Identity, Point},
 };
-use dacapo_harness::{Plan, Trigger, fault::points::Message, intern};
+use dacapo_harness::{Plan, Trigger, basics::intern::intern, plans::fault::points::Message};
 
 use super::Run;
 

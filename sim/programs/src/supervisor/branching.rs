@@ -6,7 +6,7 @@ use std::{
     os::fd::AsRawFd as _,
 };
 
-use dacapo_harness::engine::faults::FaultTable;
+use dacapo_harness::runs::engine::faults::FaultTable;
 
 use super::{
     Run, US_NS, aims, read_request, recovery,

@@ -18,7 +18,7 @@ use dacapo_core::{
     trace::{self, Frame, Record, What},
     wire::ToBus,
 };
-use dacapo_harness::engine::waiting_timers::WaitingTimers;
+use dacapo_harness::runs::engine::waiting_timers::WaitingTimers;
 use dacapo_preload::output::ASSERTIONS;
 use dacapo_properties::{Known, of_programs::oldest_work};
 

@@ -11,7 +11,7 @@ impl Run<'_> {
         if self.is_dumping() {
             return Ok(());
         }
-        for packet in self.network.sent.as_mut().map(std::mem::take).unwrap_or_default() {
+        for packet in self.network.sent.as_mut().map_or_default(std::mem::take) {
             let (from, to) = (packet.hosts[packet.way], packet.hosts[1 - packet.way]);
             self.record_sign(from, Sign::Message { to, bytes: packet.bytes.len() });
             if let Some(watch) = &mut self.second_start {

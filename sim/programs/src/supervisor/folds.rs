@@ -66,7 +66,7 @@ fn late_emit(host: &str, line: &str) -> Option<String> {
     }
     let report: Value = serde_json::from_str(line).ok()?;
     let Emit { event_type, key, stack, .. } = Emit::deserialize(report.pointer("/dacapo_step/late")?).ok()?;
-    let site = stack.first().map(|it| format!(" at {}:{}", it.path, it.line)).unwrap_or_default();
+    let site = stack.first().map_or_default(|it| format!(" at {}:{}", it.path, it.line));
     Some(format!(
         "{host} has emitted {event_type} of {key}{site} after its step had ended, so the step lacks that event; \
          await all that emits"

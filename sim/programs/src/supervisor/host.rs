@@ -3,7 +3,7 @@
 use std::{ffi::CString, io, sync::atomic::Ordering::Relaxed};
 
 use dacapo_core::{NodeName, digest::digest_of};
-use dacapo_harness::engine::{faults::ClocksOff, faults::Down};
+use dacapo_harness::runs::engine::faults::{ClocksOff, Down};
 use dacapo_preload::{
     linux::Point,
     names,

@@ -15,7 +15,7 @@ use std::{
 };
 
 use dacapo_core::trace::What;
-use dacapo_harness::engine::phases::simulator;
+use dacapo_harness::basics::cast::simulator::simulator;
 
 use super::{Run, SECOND_NS, US_NS, process::End};
 use crate::{

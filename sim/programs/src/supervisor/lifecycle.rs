@@ -5,10 +5,10 @@ use std::{io, sync::atomic::Ordering::Relaxed};
 use dacapo_core::trace::{InProgram, What};
 use dacapo_harness::{
     Family, Fault,
-    engine::{disk_faults::DiskFaults, faults::Down},
-    simulation::planned::is_planned,
+    plans::plan::planned::is_planned,
+    runs::engine::{disk_faults::DiskFaults, faults::Down},
 };
-use dacapo_preload::observed::steps::Telling;
+use dacapo_preload::observed::steps::ReportedCalls;
 
 use super::{Run, US_NS, host, machines, preparation, process::Code};
 use crate::{
@@ -228,8 +228,8 @@ impl Run<'_> {
                 page.life().set_groups(&spec.groups);
                 if spec.is_test {
                     // This shows which SQLite files the test uses.
-                    page.life().tell_steps(Telling::Files);
-                    page.life().tell_actors();
+                    page.life().report_steps(ReportedCalls::Files);
+                    page.life().report_actors();
                 }
             }
             host::set_clocks(page, epoch_us, now_us * US_NS, clocks);
@@ -249,7 +249,7 @@ impl Run<'_> {
                 process.note_inputs();
             }
             if self.second_start.is_some() {
-                process.page.life().tell_steps(Telling::Files);
+                process.page.life().report_steps(ReportedCalls::Files);
             }
             if self.request.audit != Audit::None {
                 process.audit(self.request.audit == Audit::List);

@@ -7,7 +7,7 @@ use dacapo_core::{
     digest::digest_of,
     hooks::{self, Identity},
 };
-use dacapo_harness::{Trigger, plan::Linux};
+use dacapo_harness::{Trigger, plans::plan::Linux};
 use dacapo_preload::{
     linux::{Point, Rules},
     shared_page::ORIGIN_NS,

@@ -9,7 +9,7 @@ use std::{
 };
 
 use dacapo_core::NodeName;
-use dacapo_harness::engine::disk_faults::DiskFaults;
+use dacapo_harness::runs::engine::disk_faults::DiskFaults;
 use dacapo_preload::life::Life;
 
 use crate::{

@@ -103,12 +103,13 @@ use dacapo_core::{
     trace::{InProgram, Record, What},
 };
 use dacapo_harness::{
-    Harm, cast,
-    engine::{chance::Chance, faults::FaultTable, phases::simulator},
-    plan::PlanDetails,
+    Harm,
+    basics::cast::{self, simulator::simulator},
+    plans::plan::PlanDetails,
+    runs::engine::{chance::Chance, faults::FaultTable},
 };
 use dacapo_picture::words::grouped;
-use dacapo_preload::{message::Message, shared_page::Tell};
+use dacapo_preload::{message::Message, shared_page::ControlKind};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 
 use self::{
@@ -595,14 +596,14 @@ impl<'a> Run<'a> {
 
     /// Passes to the network the notices that a process has written during its turn.
     fn pass_notices(&mut self, n: usize) -> io::Result<()> {
-        let mut all = self.hosts[n].process.as_ref().map(process::Process::notices).unwrap_or_default();
+        let mut all = self.hosts[n].process.as_ref().map_or_default(process::Process::notices);
         all.iter_mut()
-            .filter(|(notice, _)| notice.what == Tell::Connect as u32)
+            .filter(|(notice, _)| notice.what == ControlKind::Connect as u32)
             .for_each(|(notice, _)| self.forward_localhost(n, notice));
         let (network, world) = self.network();
         let hosts = world.hosts;
         for (mut notice, fd) in all {
-            if notice.what == Tell::Connect as u32 && notice.port == 0 {
+            if notice.what == ControlKind::Connect as u32 && notice.port == 0 {
                 // Customers connect to the port that the host's spec names, or else to its first port.
                 let to = host::addresses(world.specs, hosts.len()).find(|it| it.0 == notice.address).map(|it| it.1);
                 let port = to.and_then(|to| match &hosts[to].role {

@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, io};
 
 use dacapo_core::trace::{InProgram, What};
-use dacapo_harness::{engine::phases::simulator, liveness};
+use dacapo_harness::{basics::cast::simulator::simulator, runs::liveness};
 use dacapo_properties::Operation;
 
 use super::{Run, SECOND_NS, US_NS, host::Host, process::Code, starts::Start};

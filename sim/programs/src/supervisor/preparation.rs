@@ -9,7 +9,7 @@ use std::{
     path::Path,
 };
 
-use dacapo_harness::engine::faults::Down;
+use dacapo_harness::runs::engine::faults::Down;
 
 use super::{
     CHECK_EVERY, Run, SECOND_NS,

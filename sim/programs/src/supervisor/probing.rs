@@ -4,7 +4,7 @@
 use std::io;
 
 use dacapo_harness::Harm;
-use dacapo_preload::observed::steps::{StepCall, StepKind, Telling};
+use dacapo_preload::observed::steps::{ReportedCalls, StepCall, StepKind};
 
 use super::{Run, trial::MOMENTS_MAX};
 use crate::{
@@ -56,7 +56,7 @@ impl Run<'_> {
         probe.journal.keeps_stacks = script.0.iter().any(|step| matches!(step, Move::ReadStacks));
         probe.reads_all = leaps || self.tried.is_traced || self.aim_state.is_some();
         for process in self.hosts.iter().filter_map(|host| host.process.as_ref()) {
-            process.page.life().tell_steps(Telling::Nothing);
+            process.page.life().report_steps(ReportedCalls::Nothing);
         }
     }
 
@@ -77,7 +77,7 @@ impl Run<'_> {
         race.on_racer_sent();
         let own = self.hosts.iter().zip(&journal.programs).filter(|(_, program)| !program.is_provider);
         for process in own.filter_map(|(host, _)| host.process.as_ref()) {
-            process.page.life().tell_requests();
+            process.page.life().report_requests();
         }
     }
 
@@ -87,12 +87,12 @@ impl Run<'_> {
         let Some((program, process)) = journal.programs.get(n).zip(self.hosts[n].process.as_ref()) else { return };
         // A server that customers call directly (a *front*) is an application all the same.
         let is_only_server = program.is_server && !journal.fronts.contains(&n);
-        process.page.life().tell_steps(if program.is_provider || is_only_server {
-            Telling::Nothing
+        process.page.life().report_steps(if program.is_provider || is_only_server {
+            ReportedCalls::Nothing
         } else if journal.counts_steps() {
-            Telling::Steps
+            ReportedCalls::Steps
         } else {
-            Telling::Files
+            ReportedCalls::Files
         });
     }
 

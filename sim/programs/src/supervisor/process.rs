@@ -19,7 +19,7 @@ use dacapo_preload::{
     life::{ASKS_FOR_PLACE, Life},
     message::MESSAGES_FD,
     process::{LIBRARY_FD, SAID_FD},
-    shared_page::{self, ABORTED, Caller, SharedPage, Told},
+    shared_page::{self, ABORTED, Caller, ControlMessage, SharedPage},
 };
 use rustix::{
     fs::{MemfdFlags, memfd_create},
@@ -368,16 +368,16 @@ impl Process {
     }
 
     /// The notices that the process has sent on the control socket since its last turn, each with its socket, if it has one.
-    pub(crate) fn notices(&self) -> Vec<(Told, Option<OwnedFd>)> {
+    pub(crate) fn notices(&self) -> Vec<(ControlMessage, Option<OwnedFd>)> {
         let mut all = Vec::new();
         loop {
-            let mut notice = Told::default();
+            let mut notice = ControlMessage::default();
             let mut space = [std::mem::MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(1))];
             let mut ancillary = RecvAncillaryBuffer::new(&mut space);
             let mut parts = [io::IoSliceMut::new(notice.as_bytes_mut())];
             let flags = RecvFlags::DONTWAIT | RecvFlags::CMSG_CLOEXEC;
             match recvmsg(&self.control_socket, &mut parts, &mut ancillary, flags) {
-                Ok(message) if message.bytes == size_of::<Told>() => {}
+                Ok(message) if message.bytes == size_of::<ControlMessage>() => {}
                 _ => return all,
             }
             let fd = ancillary.drain().find_map(|message| match message {

@@ -20,8 +20,8 @@ use dacapo_core::{
     trace::{Record, What},
 };
 use dacapo_harness::{
-    cast,
-    engine::{pending_operations::TOLD_OF_FORMER_LOG, phases::simulator, waiting_timers::WaitingTimers},
+    basics::cast::{self, simulator::simulator},
+    runs::engine::{pending_operations::RESPONSE_OF_FORMER_LOG, waiting_timers::WaitingTimers},
 };
 
 use super::{Run, process::Code, starts::RESTART_NS};
@@ -145,7 +145,7 @@ impl Run<'_> {
             self.note_due_timers();
         }
         for (customer, operation, attempt) in self.memory.roll_back_to(memory) {
-            let unknown = What::OperationUnknown { operation, attempt, error: TOLD_OF_FORMER_LOG.to_owned() };
+            let unknown = What::OperationUnknown { operation, attempt, error: RESPONSE_OF_FORMER_LOG.to_owned() };
             self.track_attempts(&unknown);
             self.record(&cast::customer(customer), unknown)?;
         }

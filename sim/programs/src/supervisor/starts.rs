@@ -395,7 +395,7 @@ impl Run<'_> {
             failing.partition(|(n, _)| self.starts[*n].was_up || self.starts[*n].was_stopped);
         if let (true, Some((n, Failing { how, tries, .. }))) = (first.is_empty(), again.first()) {
             let cause = Some(self.hosts[*n].output.likely_cause()).filter(|cause| !cause.is_empty());
-            let cause = cause.map(|cause| format!(": {cause}")).unwrap_or_default();
+            let cause = cause.map_or_default(|cause| format!(": {cause}"));
             return Ending::DoesNotRestart(format!(
                 "{} does not start again; {tries} times {how}{cause}",
                 self.names[*n]
@@ -436,7 +436,7 @@ let again = if spec.first_start.is_prepared { " It has run on this disk before; 
 fn beyond_limits(end: &End) -> String {
     let how = host::describe(end);
     if let End::Hung(location) = end {
-        let location = location.as_ref().map(|location| format!(", in {location}")).unwrap_or_default();
+        let location = location.as_ref().map_or_default(|location| format!(", in {location}"));
         format!(
             "{how}{location}; that is an endless loop, a thread that counts while it spins for another, or more than the {} s \
              of work that the simulator allows between two waits",

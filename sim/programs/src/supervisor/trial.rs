@@ -10,8 +10,8 @@ use dacapo_core::{
     hooks::{self, Identity},
     trace::{InProgram, What},
 };
-use dacapo_harness::{engine::phases::simulator, intern};
-use dacapo_preload::shared_page::{SHORT, Told};
+use dacapo_harness::basics::{cast::simulator::simulator, intern::intern};
+use dacapo_preload::shared_page::{ControlMessage, SHORT};
 
 use super::{Run, host, process::Code};
 use crate::{
@@ -68,7 +68,7 @@ impl Run<'_> {
     }
 
     /// Redirects the test's connection to `localhost` to the service that publishes the port, or else to one that listens on it.
-    pub(super) fn forward_localhost(&self, n: usize, notice: &mut Told) {
+    pub(super) fn forward_localhost(&self, n: usize, notice: &mut ControlMessage) {
         let listens =
             |n: usize, is_own| self.network.ports(n).any(|(port, is_open)| port == notice.port && (is_open || is_own));
         let is_test = self.specs.get(n).is_some_and(|it| it.is_test);

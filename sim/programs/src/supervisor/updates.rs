@@ -20,7 +20,7 @@ use dacapo_core::{
     store::{Commit, LaneChange, LaneRecord},
     wire::ToBus,
 };
-use dacapo_harness::{Harm, Plan, Trigger, engine::faults::Down};
+use dacapo_harness::{Harm, Plan, Trigger, runs::engine::faults::Down};
 use dacapo_properties::log::Log;
 
 use super::{Run, SECOND_NS, US_NS, former_routes::FormerRoutes, http_end::HttpEnd, starts::RESTART_NS};

@@ -1,4 +1,4 @@
-//! Supports requests that [wait for the log](dacapo_harness::engine::waits), when customers run in a separate process.
+//! Supports requests that [wait for the log](dacapo_harness::runs::engine::waits), when customers run in a separate process.
 //!
 //! * The supervisor writes all `News` to numbered files on the customers' disk. Each customers' process reads them all.
 //! * The supervisor applies the customers' records to a copy of their pending operations, and so knows when they only wait.
@@ -12,7 +12,7 @@ use dacapo_core::{
 };
 use dacapo_harness::{
     Plan,
-    engine::{pending_operations::PendingOperations, waits::News},
+    runs::engine::{pending_operations::PendingOperations, waits::News},
 };
 use dacapo_properties::Operation;
 
@@ -43,9 +43,9 @@ impl Run<'_> {
             _ if self.phase == Phase::Inspecting => {}
             What::OperationSent { operation, .. } => _ = pending.begin(*operation),
             What::OperationSkipped { operation, .. } => pending.skip(*operation),
-            What::Program(InProgram::Headers { operation, headers }) => pending.heard_headers(*operation, headers),
+            What::Program(InProgram::Headers { operation, headers }) => pending.store_headers(*operation, headers),
             What::OperationAnswered { operation, status, body, .. } => {
-                pending.heard(*operation, body);
+                pending.store_body(*operation, body);
                 pending.answered(*operation, *status);
             }
             _ => {}

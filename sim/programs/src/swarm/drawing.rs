@@ -1,7 +1,10 @@
 //! Draws one fault of a given kind, at a random time and between random hosts.
 
 use dacapo_core::{NodeName, ServiceName};
-use dacapo_harness::{Family, Fault, Harm, Settings, Trigger, cast, draw::Stream};
+use dacapo_harness::{
+    Family, Fault, Harm, Settings, Trigger,
+    basics::{cast, draw::Stream},
+};
 
 use super::{MS, POINTS, USUAL_RUN_US, hosts::FaultTargets, is_outage};
 

@@ -3,7 +3,7 @@
 use dacapo_core::{NodeName, ServiceName};
 use dacapo_harness::{
     Plan,
-    cast::{self, Cast},
+    basics::cast::{self, Cast},
 };
 use dacapo_properties::Scenario;
 

@@ -4,8 +4,9 @@ use std::ops::Range;
 
 use dacapo_core::NodeName;
 use dacapo_harness::{
-    Family, Fault, Harm, Trigger, cast,
-    fault::points::{self, Message},
+    Family, Fault, Harm, Trigger,
+    basics::cast,
+    plans::fault::points::{self, Message},
 };
 
 use super::{MS, drawing::Drawing, hosts::Link};

@@ -25,10 +25,11 @@ pub(crate) mod unsplit;
 
 use dacapo_harness::{
     Family, Fault, Harm, Plan, Profile, Trigger,
-    draw::Stream,
-    plan::{Linux, REVISION, StoreKind},
-    simulation::planned,
-    swarm,
+    basics::draw::Stream,
+    plans::{
+        plan::{Linux, REVISION, StoreKind, planned},
+        swarm,
+    },
 };
 use dacapo_properties::Scenario;
 

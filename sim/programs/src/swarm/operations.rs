@@ -13,8 +13,10 @@ use std::collections::BTreeMap;
 
 use dacapo_core::NodeName;
 use dacapo_harness::{
-    Family, Fault, Harm, Plan, Profile, Settings, Trigger, campaign::mix, cast::Cast, draw::Stream,
-    simulation::planned, swarm,
+    Family, Fault, Harm, Plan, Profile, Settings, Trigger,
+    basics::{cast::Cast, draw::Stream},
+    campaigns::mix,
+    plans::{plan::planned, swarm},
 };
 use dacapo_properties::Scenario;
 
@@ -85,7 +87,7 @@ pub(super) fn add(plan: &mut Plan, scenario: &dyn Scenario, hosts: &[HostSpec], 
         }
     }
     plan.name_waiting_outsides(scenario);
-    dacapo_harness::engine::forgettings::fit(plan);
+    dacapo_harness::plans::plan::forgettings::fit(plan);
 }
 
 /// Whether the user has listed the kinds of faults, at the command line or in Rust.

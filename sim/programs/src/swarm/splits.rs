@@ -5,7 +5,9 @@
 //! * A run grows to hold one round of faults, and its work is spread over all of it. A run of fixed length gets what fits.
 
 use dacapo_core::NodeName;
-use dacapo_harness::{Family, Fault, Harm, Plan, Profile, Trigger, draw::Stream, fault::points::Message};
+use dacapo_harness::{
+    Family, Fault, Harm, Plan, Profile, Trigger, basics::draw::Stream, plans::fault::points::Message,
+};
 use dacapo_properties::Scenario;
 
 use super::{MS, OPERATIONS, hosts::FaultTargets, style::nth_split};

@@ -4,7 +4,10 @@
 //! time cost next to nothing. So only some runs have many faults of all kinds. `benches/wild` measures what a style is worth.
 
 use dacapo_core::NodeName;
-use dacapo_harness::{Fault, Harm, Plan, Profile, cast, draw::Stream};
+use dacapo_harness::{
+    Fault, Harm, Plan, Profile,
+    basics::{cast, draw::Stream},
+};
 
 use super::{MS, drawing::Drawing, hosts::FaultTargets, incidents::Incidents, is_default};
 

@@ -5,9 +5,9 @@ use std::collections::BTreeSet;
 use dacapo_core::{NodeName, ServiceName};
 use dacapo_harness::{
     Settings,
-    cast::{self, Cast},
-    fault::points::Message,
-    simulation::Faults,
+    basics::cast::{self, Cast},
+    entry::simulation::Faults,
+    plans::fault::points::Message,
 };
 
 use super::{

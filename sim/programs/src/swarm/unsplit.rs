@@ -9,7 +9,7 @@
 
 use std::collections::BTreeSet;
 
-use dacapo_harness::{Family, Plan, simulation::planned};
+use dacapo_harness::{Family, Plan, plans::plan::planned};
 
 use super::{configuration::command_words, peers};
 use crate::{system::HostSpec, topology};

@@ -10,7 +10,7 @@ use dacapo_core::{
     Event,
     bookkeeping::{CALL_REQUESTED, is_bookkeeping},
 };
-use dacapo_harness::plan::Trial;
+use dacapo_harness::plans::plan::Trial;
 use serde_json::Value;
 
 use super::{ROWS_MAX, too_many_rows};

@@ -186,7 +186,7 @@ impl Visit<'_> {
     pub(super) fn query_name(&mut self, logins: &mut [Login], folder: &Path) -> Result<String, Failure> {
         let sql = self.server.product.dialect().name_query(&folder.file_name().unwrap_or_default().to_string_lossy());
         let rows = self.in_session(logins, None, &|session| session.query(&sql))?;
-        let [name] = rows.first().map(texts).unwrap_or_default();
+        let [name] = rows.first().map_or_default(texts);
         Ok(name)
     }
 

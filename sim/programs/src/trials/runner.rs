@@ -13,11 +13,9 @@ use dacapo_core::{
 };
 use dacapo_harness::{
     Outcome, Plan, PlanError, Profile, RunOptions, Runner,
-    engine::phases,
-    finding::{in_words, message},
-    recorder::Recorder,
-    secrets::{masked, without},
-    verify::Calls,
+    findings::finding::{in_words, message},
+    plans::secrets::{masked, without},
+    runs::{engine::phases, recorder::Recorder, run::calls::Calls},
 };
 use dacapo_picture::detail::{Action, Detail};
 use dacapo_properties::{Judged, Scenario, Violation};
@@ -204,7 +202,11 @@ impl<S: Scenario> TrialRunner<S> {
         if let Some(encounter) = evidence.encounter {
             let is_violated = matches!(&story, Ok(Some(story)) if story.finding.severity == Severity::Violation);
             let meeting = self.meeting(encounter, trial.aim.is_some(), is_violated);
-            recorder.record(Timestamp(run.now_us), &phases::simulator(), What::Program(InProgram::Raced(meeting)));
+            recorder.record(
+                Timestamp(run.now_us),
+                &dacapo_harness::basics::cast::simulator::simulator(),
+                What::Program(InProgram::Raced(meeting)),
+            );
         }
         let (step, mut found) = (recorder.step(), None);
         match story {
@@ -217,7 +219,7 @@ impl<S: Scenario> TrialRunner<S> {
                 finding.mask(&|text| without(text, &secrets));
                 for mut what in [in_words(finding), InProgram::Found(Box::new(finding.clone()))].map(What::Program) {
                     masking::mask_record(&mut what, &secrets);
-                    recorder.record(Timestamp(run.now_us), &phases::simulator(), what);
+                    recorder.record(Timestamp(run.now_us), &dacapo_harness::basics::cast::simulator::simulator(), what);
                 }
                 if finding.severity == Severity::Violation {
                     let ((property, sentence), message) = (finding.verdict.words(), message(finding));

@@ -10,9 +10,11 @@ use std::{
 use dacapo_core::{ServiceName, digest::digest_of};
 use dacapo_harness::{
     Fault, Plan,
-    finding::Place,
-    plan::{Circumstance, Trial},
-    secrets::{masked, without},
+    findings::finding::Place,
+    plans::{
+        plan::{Circumstance, Trial},
+        secrets::{masked, without},
+    },
 };
 
 use super::{
@@ -147,7 +149,7 @@ impl Runs {
         let stores = self.stores.lock().unwrap_or_else(PoisonError::into_inner).clone().filter(|_| script.is_traced());
         let mut run = self.progress.measure(|| self.engine.play(plan.clone(), script)).map_err(|why| {
             // The error quotes what a program has printed, and pages show it.
-            let sent = plan.trial().map(|trial| secrets_in(&trial.requests)).unwrap_or_default();
+            let sent = plan.trial().map_or_default(|trial| secrets_in(&trial.requests));
             without(&masked(&why, &sent), &given_secrets(&self.hosts, &plan))
         })?;
         if let Some((stores, trial)) = stores.zip(plan.trial()) {

@@ -160,7 +160,7 @@ fn a_deadlock_is_told_with_who_waits_since_when() {
 }
 
 /// Passes if the program begins a second life, and gets three seconds far in it, before the run is over.
-fn comes_back<M: Fn() + Copy + Send + 'static>(main: M, fault: dacapo_harness::simulation::Planned) {
+fn comes_back<M: Fn() + Copy + Send + 'static>(main: M, fault: dacapo_harness::plans::plan::planned::Planned) {
     let main_that_tells = move || {
         std::thread::spawn(|| {
             std::thread::sleep(Duration::from_secs(3));

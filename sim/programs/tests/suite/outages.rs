@@ -12,7 +12,7 @@ use std::{
 
 use dacapo_core::{NodeName, trace::What};
 use dacapo_harness::{
-    Fault, Harm, Outcome, Profile, RunOptions, Runner, Trigger, fault::points::Message, recorder::Keep,
+    Fault, Harm, Outcome, Profile, RunOptions, Runner, Trigger, plans::fault::points::Message, runs::recorder::Keep,
 };
 use dacapo_programs::{ProgramRunner, ProgramScenario, prelude::*};
 

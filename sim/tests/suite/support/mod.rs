@@ -8,6 +8,8 @@ use dacapo_core::{
     Event, EventType, Key, NodeName, ServiceName,
     trace::{Record, What},
 };
+use dacapo_engines::run;
+use dacapo_harness::{Engine, Outcome, Plan, Profile, RunOptions, Trigger, runs::recorder::Keep};
 use dacapo_properties::{
     Operation, Property, Scenario, ServiceSpec, Verdict, Violation,
     scenario::{Draw, DrawnWorkload},
@@ -15,7 +17,6 @@ use dacapo_properties::{
 use dacapo_service::{
     Instance, InstanceConfig, Interrupt, Machine, Method, Request, Response, Route, Service, service::Context,
 };
-use dacapo_sim::{Engine, Outcome, Plan, Profile, RunOptions, Trigger, recorder::Keep, run};
 use serde::{Deserialize, Serialize};
 
 /// What goes wrong in the services themselves, for tests of the harness.

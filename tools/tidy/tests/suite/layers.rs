@@ -28,35 +28,8 @@ const PROGRAMS: Layers = &[
     &["attendance", "bound", "cache", "error", "file", "refusals", "root", "runtime", "signal", "warning"],
 ];
 
-const HARNESS: Layers = &[
-    // Entry points: what tests and the command call.
-    &["actions", "bugbase", "lua", "simulation"],
-    // Campaigns. Shrinking starts from a run of a campaign, and a campaign shrinks the plans of its warnings.
-    &["campaign", "partition", "report::early", "shrink", "tested", "workflows"],
-    // Findings: what is found out about one failure, and its report.
-    &["acceptance", "blame", "finding", "neighbours", "report", "verify"],
-    // Stories: what has led to a violation.
-    &["explain", "recording"],
-    // Runs: what engines share, and what judges one run.
-    &[
-        "engine",
-        "engines",
-        "host_logs",
-        "invariants",
-        "judging",
-        "liveness",
-        "logs",
-        "marks",
-        "mistake",
-        "outside",
-        "recorder",
-        "run",
-        "shapes",
-    ],
-    // Plans, and how they are drawn.
-    &["cluster", "fault", "plan", "profile", "secrets", "swarm"],
-    &["cast", "deadline", "draw", "hangs", "intern", "seed", "text"],
-];
+/// Its folders are its layers.
+const HARNESS: Layers = &[&["entry"], &["campaigns"], &["findings"], &["stories"], &["runs"], &["plans"], &["basics"]];
 
 /// How many layers lie above a module or an item, such as `script::trunk::Leg`.
 fn depth(layers: Layers, path: &str) -> Option<usize> {
@@ -173,5 +146,8 @@ fn a_path_upward_is_found_however_it_is_written() {
     assert_eq!(upward("let runs = super::super::trials::start();"), ["trials::start"]);
     assert_eq!(upward("fn of(runs: crate::TrialRuns) { crate::Test::new() }"), ["TrialRuns", "Test::new"]);
     assert_eq!(upward("use super::Run; // crate::trials\nmod tests {\n use crate::trials;\n}"), [""; 0]);
-    assert_eq!(upward_paths(HARNESS, "plan", "use crate::Tester;", "pub use tested::{Tested, Tester};"), ["Tester"]);
+    assert_eq!(
+        upward_paths(HARNESS, "plans", "use crate::Tester;", "pub use campaigns::{Tested, Tester};"),
+        ["Tester"]
+    );
 }

@@ -19,7 +19,7 @@ fn metadata() -> Value {
     serde_json::from_slice(&output.stdout).expect("is JSON")
 }
 
-/// `1.89` and `1.89.0` as numbers.
+/// `1.100` and `1.100.0` as numbers.
 fn version(text: &str) -> (u32, u32) {
     let mut parts = text.split('.').map(|part| part.parse().expect("is a number"));
     (parts.next().expect("has a major version"), parts.next().unwrap_or_default())
@@ -54,17 +54,6 @@ fn the_documents_tell_the_oldest_rust() {
     }
 }
 
-/// The first release had no feature `testing`: programs written against it name none, and use what it brings.
-#[test]
-fn a_crate_of_which_no_feature_is_named_has_all_that_the_first_release_had() {
-    let metadata = metadata();
-    let packages = metadata["packages"].as_array().expect("is a list");
-    for name in ["dacapo-backends", "dacapo-properties", "dacapo-sim"] {
-        let package = packages.iter().find(|package| package["name"] == name).expect("is ours");
-        assert_eq!(package["features"]["default"], serde_json::json!(["testing"]), "{name}");
-    }
-}
-
 /// The names of the packages that a user of this one compiles.
 fn compiled_with(package: &str, features: &str) -> Vec<String> {
     let arguments = ["tree", "--locked", "--offline", "--edges", "normal", "--prefix", "none"];
@@ -86,7 +75,15 @@ fn testing_programs_compiles_neither_the_server_nor_websocket() {
     }
 }
 
-/// The first release had no feature `net` either.
+#[test]
+fn a_test_of_a_service_compiles_nothing_that_only_the_command_needs() {
+    let packages = compiled_with("dacapo-sim", "");
+    assert!(packages.iter().any(|name| name == "dacapo-engines"), "{packages:?}");
+    for unwanted in ["dacapo-campaign", "dacapo-selftest", "dacapo-terminal", "turmoil", "clap"] {
+        assert!(!packages.iter().any(|name| name == unwanted), "{unwanted} is among {packages:?}");
+    }
+}
+
 #[test]
 fn a_service_has_its_network_without_naming_a_feature() {
     let packages = compiled_with("dacapo-service", "");

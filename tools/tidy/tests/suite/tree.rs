@@ -24,7 +24,26 @@ const DEPENDENCIES: &[(&str, &[&str])] = &[
     ("bank", &["core", "service", "properties"]),
     ("reporting/picture", &["core"]),
     ("sim/harness", &["core", "sim/disk", "reporting/picture", "service", "properties"]),
-    ("sim", &["core", "sim/disk", "service", "backends", "properties", "sim/harness"]),
+    ("sim/engines", &["core", "sim/disk", "service", "backends", "properties", "sim/harness"]),
+    ("sim", &["core", "service", "backends", "properties", "sim/harness", "sim/engines"]),
+    ("sim/selftest", &["core", "sim/disk", "service", "backends", "properties", "sim/harness", "sim/engines"]),
+    ("cli/terminal", &["core", "service", "backends", "sim/harness", "reporting/picture"]),
+    (
+        "sim/campaign",
+        &[
+            "core",
+            "service",
+            "backends",
+            "properties",
+            "sim/harness",
+            "sim/engines",
+            "sim/programs",
+            "bank",
+            "reporting",
+            "reporting/picture",
+            "cli/terminal",
+        ],
+    ),
     ("check", &["core", "reporting/picture", "service", "backends", "backends/http"]),
     ("reporting", &["core", "reporting/picture", "service", "backends", "backends/http", "check"]),
     ("bank/web", &["core", "service", "backends", "properties", "bank", "reporting", "reporting/picture"]),
@@ -40,6 +59,10 @@ const DEPENDENCIES: &[(&str, &[&str])] = &[
             "sim/programs/preload",
             "bank",
             "sim",
+            "sim/campaign",
+            "sim/engines",
+            "sim/selftest",
+            "cli/terminal",
             "reporting",
             "reporting/picture",
             "bank/web",
@@ -47,10 +70,10 @@ const DEPENDENCIES: &[(&str, &[&str])] = &[
             "check",
         ],
     ),
-    ("benches", &["core", "service", "backends", "properties", "bank", "sim"]),
+    ("benches", &["core", "service", "backends", "properties", "bank", "sim/harness", "sim/engines"]),
     ("benches/sagas/large/tickets", &["service", "sim"]),
     ("examples/seats", &["core", "service", "backends", "properties", "sim"]),
-    ("examples/orders", &["service", "sim"]),
+    ("examples/orders", &["service", "sim", "sim/harness"]),
     ("sim/programs/preload", &[]),
     // Its tests run the bank as it is deployed.
     (
@@ -122,7 +145,7 @@ pub(crate) fn files() -> Vec<PathBuf> {
     fn walk(directory: &Path, found: &mut Vec<PathBuf>) {
         for entry in fs::read_dir(directory).expect("can be read") {
             let path = entry.expect("can be read").path();
-            let name = path.file_name().map(|name| name.to_string_lossy().into_owned()).unwrap_or_default();
+            let name = path.file_name().map_or_default(|name| name.to_string_lossy().into_owned());
             let of_fuzzers =
                 directory.ends_with("fuzz") && matches!(name.as_str(), "corpus" | "artifacts" | "coverage");
             let ignored = matches!(name.as_str(), "target" | ".git" | ".dacapo") || name.contains(".db") || of_fuzzers;
@@ -190,7 +213,7 @@ fn only_the_binary_forwards_the_planted_bugs() {
     for (package, _) in DEPENDENCIES {
         let manifest = manifest(package);
         let Some(features) = manifest.get("features").and_then(|features| features.as_table()) else { continue };
-        let default = features.get("default").map(ToString::to_string).unwrap_or_default();
+        let default = features.get("default").map_or_default(ToString::to_string);
         assert!(!default.contains("planted"), "{package} plants bugs by default");
         assert!(
             ["core", "cli"].contains(package) || !features.contains_key("planted-bugs"),

@@ -40,7 +40,8 @@ pub(in crate::server::http) fn to_binary(event: &Event) -> (HeaderMap, Vec<u8>) 
         }
     }
     let content_type = outgoing.content_type();
-    headers.extend(content_type.and_then(|it| Some((header::CONTENT_TYPE, HeaderValue::try_from(it).ok()?))));
+    headers
+        .extend(content_type.and_then(|it| Some((header::CONTENT_TYPE, HeaderValue::from_bytes(it.as_bytes()).ok()?))));
     (headers, payload::body(event, outgoing.form, content_type))
 }
 

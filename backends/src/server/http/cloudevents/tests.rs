@@ -14,7 +14,10 @@ fn headers(pairs: &[(&str, &str)]) -> HeaderMap {
     pairs
         .iter()
         .map(|(name, value)| {
-            (HeaderName::try_from(*name).expect("is a name"), HeaderValue::try_from(*value).expect("is a value"))
+            (
+                HeaderName::try_from(*name).expect("is a name"),
+                HeaderValue::from_bytes(value.as_bytes()).expect("is a value"),
+            )
         })
         .collect()
 }

@@ -142,7 +142,7 @@ fn no_file_changes_until_the_bus_has_sent_what_the_twin_lacks() {
         site.alter(file);
         let (before, whole) = (FILES.map(|file| site.read(file)), std::mem::take(&mut site.received));
         site.follower().check().unwrap();
-        assert!(FILES.map(|file| site.read(file)) == before);
+        assert_eq!(FILES.map(|file| site.read(file)), before);
         assert!(site.mends(site.follower()).contains("from the bus"));
         assert!(site.received < whole / 4, "{} of {whole}", site.received);
     }
@@ -229,7 +229,7 @@ fn no_file_changes_for_a_bus_that_lacks_a_part_of_the_twin() {
         let (before, mut follower) = (files(&site), site.follower());
         follower.check().unwrap();
         assert!(matches!(site.run(&mut follower), Step::Stopped(_)));
-        assert!(files(&site) == before);
+        assert_eq!(files(&site), before);
     }
 }
 

@@ -296,10 +296,5 @@ fn renew(key: Key, reads: &str, context: &mut Context<'_, Account>) -> Result<()
         "version" => _ = context.version(&key)?,
         _ => {}
     }
-    context.schedule(
-        EventType::of("Echo"),
-        key,
-        &json!({ "balance": balance }),
-        Due::after(Duration::from_secs(86_400)),
-    )
+    context.schedule(EventType::of("Echo"), key, &json!({ "balance": balance }), Due::after(Duration::from_hours(24)))
 }

@@ -2,7 +2,7 @@
 
 use dacapo_check::Row;
 use dacapo_picture::words::grouped;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::elements::{Verdicts, id};
 use crate::page::{PageContext, PageError};
@@ -16,7 +16,7 @@ const NAMED_MAX: usize = 3;
 impl Verdicts<'_> {
     /// Renders a card for each declaration that leaves ids unjudged. Unused declarations and warnings get cards only
     /// on a live log, because a single run is too short for most of them.
-    pub(crate) fn blind_spots(&self, context: &PageContext<'_>, rows: &[Row]) -> Result<Markup, PageError> {
+    pub(crate) fn blind_spots(&self, context: &PageContext<'_>, rows: &[Row]) -> Result<Html, PageError> {
         let (list, warnings) = (context.link(&["workflows"]), self.snapshot.warnings());
         let idle: Vec<&str> = rows.iter().filter(|row| row.ids == 0).map(|row| row.name.as_str()).collect();
         Ok(html! {
@@ -36,7 +36,7 @@ impl Verdicts<'_> {
     }
 
     /// One page of the ids that are not judged, by declaration, the oldest first.
-    pub(super) fn not_judged(&self, context: &PageContext<'_>, rows: &[Row]) -> Result<Markup, PageError> {
+    pub(super) fn not_judged(&self, context: &PageContext<'_>, rows: &[Row]) -> Result<Html, PageError> {
         let total: u64 = rows.iter().map(|row| row.not_judged).sum();
         let (range, other_pages) = self.pages(context).page_range(&["workflows"], total as usize);
         // The page runs on from one declaration's ids to the next one's. `skipped` counts the ids still to pass before it begins.
@@ -60,7 +60,7 @@ impl Verdicts<'_> {
     }
 
     /// Lists when each event type last occurred. The oldest comes first, since that type may have been renamed.
-    pub(super) fn last_events(&self) -> Markup {
+    pub(super) fn last_events(&self) -> Html {
         let mut types = Vec::from_iter(self.snapshot.last_events());
         types.sort_by_key(|(_, time)| *time);
         html! { @if !types.is_empty() { p.faint #last-came {

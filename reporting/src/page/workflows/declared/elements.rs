@@ -4,7 +4,7 @@ use dacapo_check::{Problem, Selection, Snapshot, State, Status, Variant};
 use dacapo_core::WallTime;
 use dacapo_picture::words::{count, grouped, lasting, shortened};
 use dacapo_service::invariants::Path;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::{
     ask::Ask,
@@ -47,7 +47,7 @@ impl Verdicts<'_> {
         self.snapshot.variant_id(variant.declaration, variant.state, variant.digest)
     }
 
-    pub(crate) fn since(&self, time: WallTime) -> Markup {
+    pub(crate) fn since(&self, time: WallTime) -> Html {
         html! { span.dated.nowrap { (parts::time(time)) } " " span.nowrap { "(" (self.age(time)) ")" } }
     }
 
@@ -56,7 +56,7 @@ impl Verdicts<'_> {
     }
 
     /// Says why the figures may be wrong or old.
-    pub(crate) fn alerts(&self) -> Markup {
+    pub(crate) fn alerts(&self) -> Html {
         let status = self.status;
         let behind = status.step.end.0.saturating_sub(self.snapshot.position().0);
         html! {
@@ -69,7 +69,7 @@ impl Verdicts<'_> {
     }
 
     /// Offers the replay of a simulated run that broke `invariant`, preferably one with the same steps as `id`.
-    pub(crate) fn replay_offer(&self, invariant: &str, id: &str) -> Result<Markup, PageError> {
+    pub(crate) fn replay_offer(&self, invariant: &str, id: &str) -> Result<Html, PageError> {
         let Some(any) = self.campaigns.failures(invariant).next() else { return Ok(html! {}) };
         let dossier = self.snapshot.dossier(id)?.unwrap_or_default();
         // The workflow and the steps of each case of the id.
@@ -89,7 +89,7 @@ impl Verdicts<'_> {
         matches!(self.campaigns.judge_path(self.name(declaration), path, State::Violated), InCampaign::Failed(_))
     }
 
-    pub(crate) fn simulation_card(&self, declaration: usize, path: &Path, state: State) -> Markup {
+    pub(crate) fn simulation_card(&self, declaration: usize, path: &Path, state: State) -> Html {
         let workflow = self.name(declaration);
         // There is no card if the campaigns cannot tell, or if the case has not ended.
         html! { @match self.campaigns.judge_path(workflow, path, state) {
@@ -112,7 +112,7 @@ impl Verdicts<'_> {
     }
 }
 
-pub(crate) fn id(context: &PageContext<'_>, id: &str) -> Markup {
+pub(crate) fn id(context: &PageContext<'_>, id: &str) -> Html {
     html! { a.mono href=(id_link(context, id)) title=(id) { bdi { (shortened(id, 30)) } } }
 }
 
@@ -127,7 +127,7 @@ pub(super) fn title(path: &Path, state: State) -> String {
     format!("{words} {}", path.last())
 }
 
-pub(crate) fn chip(state: State) -> Markup {
+pub(crate) fn chip(state: State) -> Html {
     let (class, words) = match state {
         State::Violated => ("bad", "violated"),
         State::Stuck => ("bad", "stuck"),
@@ -141,7 +141,7 @@ pub(crate) fn chip(state: State) -> Markup {
 }
 
 /// Renders the steps in one line, with repeats counted. A path that was cut for its length lacks the steps before its last.
-pub(crate) fn steps(path: &Path) -> Markup {
+pub(crate) fn steps(path: &Path) -> Html {
     let whole = &path.steps[..path.steps.len() - usize::from(path.is_cut)];
     html! { ol.path {
         @for run in whole.chunk_by(PartialEq::eq) { li { (run[0]) @if run.len() > 1 { strong { " ×" (run.len()) } } } }

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use dacapo_check::{Row, State, Variant};
 use dacapo_picture::words::{count, grouped, lasting};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::{
     blind::NOT_JUDGED,
@@ -167,7 +167,7 @@ fn variant_lines<'a>(judged: &Verdicts<'a>) -> Result<Vec<Line<'a>>, PageError> 
     Ok(variants.into_iter().map(line).collect())
 }
 
-fn tabs(pages: &Pages<'_>, rows: &[Row], lines: &[Line<'_>], asked: &str) -> Markup {
+fn tabs(pages: &Pages<'_>, rows: &[Row], lines: &[Line<'_>], asked: &str) -> Html {
     let size = |tab: &Tab| match tab.content {
         Content::Ids(state) => format_counts(rows, |row| id_count(row, state)),
         Content::NotJudged => format_counts(rows, |row| row.not_judged),
@@ -201,7 +201,7 @@ fn tables(
     pages: &Pages<'_>,
     all: &[Line<'_>],
     is_listed: fn(&Line<'_>) -> bool,
-) -> Result<Markup, PageError> {
+) -> Result<Html, PageError> {
     let listed: Vec<&Line<'_>> = all.iter().filter(|line| is_listed(line)).collect();
     let (shown, other_pages) = pages.paginate(&["workflows"], &listed);
     Ok(html! {
@@ -226,7 +226,7 @@ fn tables(
     })
 }
 
-fn table_row(judged: &Verdicts<'_>, pages: &Pages<'_>, line: &Line<'_>) -> Result<Markup, PageError> {
+fn table_row(judged: &Verdicts<'_>, pages: &Pages<'_>, line: &Line<'_>) -> Result<Html, PageError> {
     let Line { variant, total, simulated } = line;
     let (path, link) = (judged.snapshot.path(variant)?, pages.link(&["variant", &judged.variant_id(variant)], &[]));
     Ok(html! { tr {

@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use dacapo_check::{Snapshot, Status};
 use dacapo_picture::words::grouped;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 pub(crate) use self::elements::Verdicts;
 use super::one::{self, Sources};
@@ -70,7 +70,7 @@ pub(crate) fn route(
     })
 }
 
-fn progress_card(context: &PageContext<'_>, snapshot: &Snapshot<'_>, status: &Status) -> Markup {
+fn progress_card(context: &PageContext<'_>, snapshot: &Snapshot<'_>, status: &Status) -> Html {
     let (done, total) = (snapshot.position().0, context.standing.end.0);
     html! { div.card.warn #judging role="status" {
         h3 { "Judging the log by " (snapshot.rules.name) }

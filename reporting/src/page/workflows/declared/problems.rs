@@ -5,7 +5,7 @@
 use dacapo_check::{Error, Group, Problem, Row, State, history::Inquiry};
 use dacapo_core::digest::digest_of;
 use dacapo_picture::words::{count, grouped};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::elements::{Verdicts, id};
 use crate::page::{PageContext, PageError, attention};
@@ -19,17 +19,17 @@ pub(super) fn id_count(row: &Row, state: State) -> u64 {
 
 impl Verdicts<'_> {
     /// Renders a card for each declaration that has violated ids, with at most `max` groups each.
-    pub(crate) fn violated(&self, context: &PageContext<'_>, rows: &[Row], max: usize) -> Result<Markup, PageError> {
+    pub(crate) fn violated(&self, context: &PageContext<'_>, rows: &[Row], max: usize) -> Result<Html, PageError> {
         Ok(html! { @for broken in self.problem_ids(rows, State::Violated)? { (self.card(context, &broken, max)?) } })
     }
 
-    pub(super) fn violated_list(&self, context: &PageContext<'_>, rows: &[Row]) -> Result<Markup, PageError> {
+    pub(super) fn violated_list(&self, context: &PageContext<'_>, rows: &[Row]) -> Result<Html, PageError> {
         let page = self.page(context, rows, State::Violated, self.chosen_group(rows, State::Violated)?)?;
         Ok(html! { div #problems { (self.violated(context, rows, GROUPS_MAX)?) } (self.table(context, &page)) })
     }
 
     /// Renders the causes of stuck ids, and one page of ids: those of the requested cause or group, or else all.
-    pub(super) fn stuck_list(&self, context: &mut PageContext<'_>, rows: &[Row]) -> Result<Markup, PageError> {
+    pub(super) fn stuck_list(&self, context: &mut PageContext<'_>, rows: &[Row]) -> Result<Html, PageError> {
         let snapshot = self.snapshot;
         let (overview, _) = attention::overview(context, self.bus)?;
         let mut found = Inquiry::new(context.log.store(), &context.standing, &overview).attention(Some(snapshot))?;
@@ -94,7 +94,7 @@ impl Verdicts<'_> {
         Ok(all)
     }
 
-    fn card(&self, context: &PageContext<'_>, broken: &ProblemIds, groups_max: usize) -> Result<Markup, PageError> {
+    fn card(&self, context: &PageContext<'_>, broken: &ProblemIds, groups_max: usize) -> Result<Html, PageError> {
         let oldest = self.snapshot.problems(broken.declaration, State::Violated, 0, 1)?;
         let list_url = link(context, State::Violated);
         let shown = &broken.groups[..broken.groups.len().min(groups_max)];
@@ -114,7 +114,7 @@ impl Verdicts<'_> {
         } })
     }
 
-    fn table(&self, context: &PageContext<'_>, Page { title, problems, others }: &Page) -> Markup {
+    fn table(&self, context: &PageContext<'_>, Page { title, problems, others }: &Page) -> Html {
         html! { @if let Some((title, all)) = title { h2 #group { bdi { (title) } " " a.small href=(all) { "Show all" } } }
         @if problems.is_empty() { p.empty { "There is no such id." } } @else { div.scroll { table.stacked #ids {
             thead { tr {
@@ -144,7 +144,7 @@ struct Page {
     title: Option<(String, String)>,
     problems: Vec<Problem>,
     /// The links to the previous and next pages.
-    others: Markup,
+    others: Html,
 }
 
 /// The ids of one group or cause, each with the index of its declaration.

@@ -5,7 +5,7 @@ use dacapo_picture::{
     frame::figure,
     words::{grouped, lasting},
 };
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::elements::{self, Verdicts, chip, steps, title};
 use crate::page::{
@@ -15,7 +15,7 @@ use crate::page::{
 };
 
 /// Renders the page, or returns `None` if no case currently has this variant.
-pub(super) fn show(context: &PageContext<'_>, judged: &Verdicts<'_>, id: &str) -> Result<Option<Markup>, PageError> {
+pub(super) fn show(context: &PageContext<'_>, judged: &Verdicts<'_>, id: &str) -> Result<Option<Html>, PageError> {
     let (snapshot, selection, pages) = (judged.snapshot, judged.selection()?, judged.pages(context));
     let all = snapshot.variants(selection, &State::ALL)?;
     let Some(variant) = all.iter().find(|variant| judged.variant_id(variant) == id) else { return Ok(None) };

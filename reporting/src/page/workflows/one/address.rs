@@ -23,7 +23,7 @@ pub(crate) fn id_link(context: &PageContext<'_>, id: &str) -> String {
 pub(crate) fn search_redirect(context: &mut PageContext<'_>, ask: &Ask) -> Result<Option<String>, PageError> {
     let is_only_parameter = ask.parameters.len() == 1;
     let Some(typed) = ask.get("q").filter(|_| is_only_parameter) else { return Ok(None) };
-    let terms = context.filter(typed).map(|filter| filter.terms).unwrap_or_default();
+    let terms = context.filter(typed).map_or_default(|filter| filter.terms);
     if terms.iter().any(|term| term.negated || !matches!(term.what, What::Text(_))) {
         return Ok(None);
     }

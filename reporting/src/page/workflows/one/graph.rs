@@ -10,7 +10,7 @@ use dacapo_picture::{
     words::{count, grouped},
 };
 use dacapo_service::invariants::happened;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::IdFacts;
 use crate::page::{
@@ -22,7 +22,7 @@ use crate::page::{
 /// The note below the graph names at most this many correlations that are shared with other ids.
 const SHARED_NAMED_MAX: usize = 3;
 
-pub(super) fn show(context: &mut PageContext<'_>, facts: &IdFacts<'_>) -> Result<Markup, PageError> {
+pub(super) fn show(context: &mut PageContext<'_>, facts: &IdFacts<'_>) -> Result<Html, PageError> {
     let (history, rows) = (facts.history, build_rows(context, facts)?);
     let correlations: BTreeSet<&CorrelationId> = history.events.iter().map(|event| &event.correlation).collect();
     Ok(html! { section #history {

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use dacapo_core::{Event, Key, Version, bookkeeping::is_bookkeeping, store::Query};
 use dacapo_picture::words::count;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::{
     ask::Ask,
@@ -63,7 +63,7 @@ impl Guess {
         Ok(true)
     }
 
-    pub(super) fn section(&self, pages: &Pages<'_>) -> Markup {
+    pub(super) fn section(&self, pages: &Pages<'_>) -> Html {
         let Self { workflow, counts } = self;
         let same_variant = counts.rows().find(|(_, row)| row.matches(workflow));
         html! {

@@ -3,7 +3,7 @@
 use dacapo_check::{Dossier, Problem, Record, State, history::History};
 use dacapo_core::{WallTime, digest::digest_of};
 use dacapo_service::invariants::Declaration;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::page::{
     PageContext, PageError,
@@ -77,7 +77,7 @@ impl<'a> Judgement<'a> {
     }
 
     /// Lists the declarations that judge the id, each with its path and what campaigns know of that.
-    pub(super) fn section(&self, context: &PageContext<'_>) -> Markup {
+    pub(super) fn section(&self, context: &PageContext<'_>) -> Html {
         let snapshot = self.judged.snapshot;
         html! { @if !self.dossier.records.is_empty() {
             h2 { "Judged by" }

@@ -19,7 +19,7 @@ use dacapo_check::{
     history::{History, Subject, Wait},
 };
 use dacapo_core::Key;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 pub(crate) use self::address::{id_link, search_redirect};
 use self::{guess::Guess, judgement::Judgement};
@@ -45,7 +45,7 @@ pub(crate) struct Sources<'a> {
     /// The verdicts of the declarations. `None` if there are no declarations, or while the log is being judged.
     pub(crate) judged: Option<&'a Verdicts<'a>>,
     /// The progress card, which is shown instead of the verdicts while the log is being judged.
-    pub(crate) progress: Option<&'a Markup>,
+    pub(crate) progress: Option<&'a Html>,
 }
 
 /// All that is known of an id.

@@ -11,7 +11,7 @@ use dacapo_picture::{
     rails::anchor,
     summary::summary,
 };
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::{
     IdFacts,
@@ -47,8 +47,8 @@ pub(super) struct Finding {
     pub(super) rank: Rank,
     /// A word or two.
     pub(super) label: &'static str,
-    pub(super) headline: Markup,
-    pub(super) details: Markup,
+    pub(super) headline: Html,
+    pub(super) details: Html,
 }
 
 impl Rank {
@@ -87,7 +87,7 @@ pub(super) fn findings(
     Ok(all)
 }
 
-pub(super) fn cards(findings: &[Finding]) -> Markup {
+pub(super) fn cards(findings: &[Finding]) -> Html {
     html! { section #verdict aria-label="Verdict" { @for finding in findings { div .card .(finding.rank.class()) {
         h2 { span .chip .(finding.rank.class()) { (finding.label) } " " (finding.headline) }
         (finding.details)
@@ -187,7 +187,7 @@ fn at_rest_finding(context: &PageContext<'_>, facts: &IdFacts<'_>) -> Option<Fin
 }
 
 /// Says who wrote an event, and why.
-fn describe_origin(context: &PageContext<'_>, history: &History, index: usize) -> Markup {
+fn describe_origin(context: &PageContext<'_>, history: &History, index: usize) -> Html {
     let event = &history.events[index];
     let cause = history.causes[index].map(|cause| &history.events[cause]);
     let request = cause.and_then(|cause| Answered::of(cause)?.request);
@@ -211,7 +211,7 @@ fn describe_origin(context: &PageContext<'_>, history: &History, index: usize) -
 }
 
 /// Names the step of another correlation that came between an event and its cause. That is how a race looks in a log.
-fn describe_race(context: &PageContext<'_>, history: &History, index: usize) -> Markup {
+fn describe_race(context: &PageContext<'_>, history: &History, index: usize) -> Html {
     let event = &history.events[index];
     let Some(cause) = history.causes[index].map(|cause| &history.events[cause]) else { return html! {} };
     let is_between = |step: &Event| cause.position < step.position && step.position < event.position;
@@ -220,10 +220,10 @@ fn describe_race(context: &PageContext<'_>, history: &History, index: usize) -> 
 }
 
 /// Renders a summary of the event's data, if it has any.
-pub(super) fn data(context: &PageContext<'_>, event: &Event) -> Markup {
+pub(super) fn data(context: &PageContext<'_>, event: &Event) -> Html {
     html! { @if event.data.as_str() != "null" { bdi.data { (summary(context.declared, event)) } } }
 }
 
-pub(super) fn link(context: &PageContext<'_>, event: &Event) -> Markup {
+pub(super) fn link(context: &PageContext<'_>, event: &Event) -> Html {
     html! { a href=(context.event(event)) { (step_name(event.event_type.as_str())) } }
 }

@@ -2,7 +2,7 @@
 
 use dacapo_check::history::{Reason, Wait};
 use dacapo_picture::{causes::Call, words::count};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::verdict::{Finding, Rank, data, link};
 use crate::{
@@ -30,7 +30,7 @@ pub(super) fn finding(context: &PageContext<'_>, id: &str, bus: Option<&dyn Runn
     Finding { rank, label, headline: html! { (wait.words(id)) }, details }
 }
 
-fn describe_wait(context: &PageContext<'_>, wait: &Wait) -> Markup {
+fn describe_wait(context: &PageContext<'_>, wait: &Wait) -> Html {
     let (event, key) = (&*wait.event, parts::key(context, &wait.event.key));
     let due = wait.due.map(|due| html! { span.dated { (parts::time(due)) } });
     html! { @match (&wait.reason, &wait.failure) {

@@ -1,13 +1,13 @@
 //! Every system call: its number on x86-64 and on aarch64, and how a simulation treats it.
 //!
 //! Where a processor lacks an older call, the C library still has a function for it. The call then gets a number from
-//! [`MADE_UP`] on, which the kernel never sees.
+//! `MADE_UP` on, which the kernel never sees.
 
 use self::Treatment::{Absent, Harmless, Ignored, Refused, Simulated};
 use super::errno::{EINVAL, ENOSYS, EPERM};
 
 /// The first made-up call number. No processor has calls with such numbers.
-pub const MADE_UP: usize = 0x1_0000;
+pub(crate) const MADE_UP: usize = 0x1_0000;
 const NONE: usize = usize::MAX;
 
 /// How a simulation treats a call.

@@ -191,7 +191,6 @@ fn errors_and_flags_are_those_of_the_system() {
         F_OFD_SETLKW = F_OFD_SETLKW,
         F_DUPFD_CLOEXEC = F_DUPFD_CLOEXEC,
         FIONBIO = FIONBIO,
-        FIONREAD = FIONREAD,
         FUTEX_WAIT = FUTEX_WAIT,
         FUTEX_WAKE = FUTEX_WAKE,
         FUTEX_REQUEUE = FUTEX_REQUEUE,

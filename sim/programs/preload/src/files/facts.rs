@@ -26,7 +26,7 @@ use crate::{
 ///
 /// # Safety
 /// `out` points to a writable `struct stat`, which is as large as a [`Status`].
-pub unsafe fn status(folder: i32, path: &[u8], out: *mut Status, flags: i32) -> Result<isize, i32> {
+pub(crate) unsafe fn status(folder: i32, path: &[u8], out: *mut Status, flags: i32) -> Result<isize, i32> {
     if path.is_empty() && flags & abi::AT_EMPTY_PATH != 0 {
         // SAFETY: the caller guarantees a writable `Status` at `out`, which is all that `status_of` requires.
         return unsafe { status_of(folder, out) };
@@ -50,7 +50,7 @@ pub unsafe fn status(folder: i32, path: &[u8], out: *mut Status, flags: i32) -> 
 ///
 /// # Safety
 /// `out` points to a writable `struct stat`, which is as large as a [`Status`].
-pub unsafe fn status_of(fd: i32, out: *mut Status) -> Result<isize, i32> {
+pub(crate) unsafe fn status_of(fd: i32, out: *mut Status) -> Result<isize, i32> {
     let mut status = system::status_of(fd)?;
     crate::output::disguise(fd, &mut status);
     adjust(&mut status, Subject::Open(fd), |read, changed| {
@@ -101,7 +101,7 @@ fn adjust(status: &mut Status, subject: Subject<'_>, set_times: impl FnOnce(Opti
 
 /// `struct statx`, with named fields as far as they are adjusted.
 #[repr(C)]
-pub struct Extended {
+pub(crate) struct Extended {
     mask: u32,
     blksize: u32,
     attributes: u64,
@@ -126,7 +126,13 @@ pub struct Extended {
 ///
 /// # Safety
 /// `out` points to an aligned, writable `struct statx` (256 bytes) that nothing else uses during the call.
-pub unsafe fn extended(folder: i32, path: &[u8], flags: i32, mask: usize, out: *mut Extended) -> Result<isize, i32> {
+pub(crate) unsafe fn extended(
+    folder: i32,
+    path: &[u8],
+    flags: i32,
+    mask: usize,
+    out: *mut Extended,
+) -> Result<isize, i32> {
     /// `STATX_BASIC_STATS`: everything that `stat` reports too.
     const BASIC: usize = 0x7ff;
     let statx = |folder: i32, path: &core::ffi::CStr| {
@@ -200,7 +206,7 @@ fn find_existing(folder: i32, path: &[u8], flags: i32) -> Result<Place, i32> {
 }
 
 /// `faccessat`. A host may write wherever it could in a container.
-pub fn access(folder: i32, path: &[u8], what: i32) -> Result<isize, i32> {
+pub(crate) fn access(folder: i32, path: &[u8], what: i32) -> Result<isize, i32> {
     let is_known_to_exist = what == 0 && fast_status(folder, path).is_some();
     if is_known_to_exist || path == made_up::PRELOAD.as_bytes() {
         return Ok(0);
@@ -224,7 +230,7 @@ pub fn access(folder: i32, path: &[u8], what: i32) -> Result<isize, i32> {
 }
 
 /// `readlinkat`
-pub fn read_link(folder: i32, path: &[u8], out: &mut [u8]) -> Result<isize, i32> {
+pub(crate) fn read_link(folder: i32, path: &[u8], out: &mut [u8]) -> Result<isize, i32> {
     let place = find_existing(folder, path, abi::AT_SYMLINK_NOFOLLOW)?;
     if place.found == Found::Real && !place.is_system() {
         return done(place.read_lower_link(out));
@@ -247,7 +253,7 @@ pub fn read_link(folder: i32, path: &[u8], out: &mut [u8]) -> Result<isize, i32>
 }
 
 /// `getcwd`
-pub fn current_folder(out: &mut [u8]) -> Result<isize, i32> {
+pub(crate) fn current_folder(out: &mut [u8]) -> Result<isize, i32> {
     let mut text = [0; PATH_MAX];
     let length = done(system::current_folder(&mut text))? as usize;
     let length = paths::to_name(&mut text, length - 1);
@@ -258,7 +264,7 @@ pub fn current_folder(out: &mut [u8]) -> Result<isize, i32> {
 }
 
 /// `chdir`
-pub fn change_folder(path: &[u8]) -> Result<isize, i32> {
+pub(crate) fn change_folder(path: &[u8]) -> Result<isize, i32> {
     let place = find_existing(abi::AT_FDCWD, path, 0)?;
     permissions::may_search(&place)?;
     done(system::change_folder(&place.merged()))
@@ -273,7 +279,7 @@ pub(crate) fn is_noop_chroot(path: &[u8]) -> bool {
 }
 
 /// `inotify_add_watch`. A folder is watched on the host's own disk, which is where the host changes it.
-pub fn watch(watcher: usize, path: &[u8], what: usize) -> Result<isize, i32> {
+pub(crate) fn watch(watcher: usize, path: &[u8], what: usize) -> Result<isize, i32> {
     let mut place = find_existing(abi::AT_FDCWD, path, 0)?;
     if !place.is_system() && system::status(&place.merged(), 0)?.is(abi::S_IFDIR) {
         open::own(&mut place)?;
@@ -293,7 +299,7 @@ pub fn watch(watcher: usize, path: &[u8], what: usize) -> Result<isize, i32> {
 ///
 /// # Safety
 /// `out` points to a writable `struct statfs` (120 bytes).
-pub unsafe fn room(path: &[u8], out: *mut [u64; 15]) -> Result<isize, i32> {
+pub(crate) unsafe fn room(path: &[u8], out: *mut [u64; 15]) -> Result<isize, i32> {
     let place = find_existing(abi::AT_FDCWD, path, 0)?;
     let mut statfs = if paths::is_in(place.name(), cgroup::FOLDER) {
         cgroup::STATFS
@@ -328,7 +334,7 @@ pub(super) fn statfs_of(fd: i32) -> [u64; 15] {
 
 /// Returns the disk's `struct statfs`: type, block size, blocks, free blocks, available blocks, inodes, free inodes, id,
 /// longest name, fragment size, and flags.
-pub fn room_now() -> [u64; 15] {
+pub(crate) fn room_now() -> [u64; 15] {
     const TYPE: u64 = 0xef53;
     const BLOCK: u64 = 4_096;
     const BLOCKS: u64 = (64 << 30) / BLOCK;
@@ -338,7 +344,7 @@ pub fn room_now() -> [u64; 15] {
 }
 
 /// Sets the modification time, for `utimensat` and its older forms. Without a path, `folder` is the open file to change.
-pub fn set_times(folder: i32, path: Option<&[u8]>, changed: Option<Timespec>, flags: i32) -> Result<isize, i32> {
+pub(crate) fn set_times(folder: i32, path: Option<&[u8]>, changed: Option<Timespec>, flags: i32) -> Result<isize, i32> {
     let Some(time) = resolve_time(changed) else { return Ok(0) };
     let changed = Some(marks::shifted(time));
     let Some(path) = path else {
@@ -396,7 +402,7 @@ fn resolve_time(time: Option<Timespec>) -> Option<Timespec> {
 }
 
 /// `fchown`
-pub fn set_owner(fd: i32, user: usize, group: usize) -> Result<isize, i32> {
+pub(crate) fn set_owner(fd: i32, user: usize, group: usize) -> Result<isize, i32> {
     match real::path_of(fd, &mut [0; PATH_MAX]) {
         Some(path) => change(nr::FCHOWNAT, abi::AT_FDCWD, path, [user, group, 0], 0),
         None if owners::are_simulated() => {
@@ -417,7 +423,7 @@ fn chown_result(result: isize) -> Result<isize, i32> {
 }
 
 /// `fchmodat` and `fchownat`. `rest` holds the arguments after the path.
-pub fn change(number: usize, folder: i32, path: &[u8], rest: [usize; 3], flags: i32) -> Result<isize, i32> {
+pub(crate) fn change(number: usize, folder: i32, path: &[u8], rest: [usize; 3], flags: i32) -> Result<isize, i32> {
     let mut place = find_existing(folder, path, flags)?;
     // Where links must not be followed, the C library uses an open file's path in `/proc`, so system paths get here too.
     // Such a path needs more care unless it leads to one of the host's own files, which have a number.

@@ -85,7 +85,7 @@ impl Record {
     }
 
     /// Returns the bytes that are written to the journal.
-    pub const fn as_bytes(&self) -> &[u8] {
+    pub(crate) const fn as_bytes(&self) -> &[u8] {
         // SAFETY: `Record` is `repr(C)` with four `u32` and a `u64`, so it has no padding. The slice borrows `self`.
         unsafe { core::slice::from_raw_parts(core::ptr::from_ref(self).cast(), size_of::<Self>()) }
     }
@@ -99,7 +99,7 @@ impl Record {
 }
 
 /// Adds a record, and the bytes that belong to it.
-pub fn note(record: Record, bytes: &[u8]) {
+pub(crate) fn note(record: Record, bytes: &[u8]) {
     // SAFETY: pointer and length are those of the slice `bytes`, which is borrowed for the call.
     unsafe { note_at(record, bytes.as_ptr() as usize, bytes.len()) }
 }
@@ -108,7 +108,7 @@ pub fn note(record: Record, bytes: &[u8]) {
 ///
 /// # Safety
 /// `base` points to `length` readable bytes.
-pub unsafe fn note_at(mut record: Record, base: usize, length: usize) {
+pub(crate) unsafe fn note_at(mut record: Record, base: usize, length: usize) {
     static IS_BROKEN: AtomicBool = AtomicBool::new(false);
     record.length = length as u32;
     let head = record.as_bytes();

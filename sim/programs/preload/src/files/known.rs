@@ -1,6 +1,6 @@
 //! A cache of folders that were found without following links, so that paths in them need not be resolved from the root again.
 //!
-//! An entry stays valid until any process of the machine changes a folder, and calls [`forget`].
+//! An entry stays valid until any process of the machine changes a folder, and calls `forget`.
 
 use core::{
     cell::UnsafeCell,
@@ -38,7 +38,7 @@ static CACHE: FolderCache = FolderCache {
 };
 
 /// Returns whether a folder is on the host's own disk, or `None` if it is not cached.
-pub fn is_own(path: &[u8]) -> Option<bool> {
+pub(crate) fn is_own(path: &[u8]) -> Option<bool> {
     let changes = disk()?.folder_changes.load(Relaxed);
     with_slot(path, |folder| {
         let is_same = folder.changes == changes && folder.path.get(..folder.length) == Some(path);
@@ -47,7 +47,7 @@ pub fn is_own(path: &[u8]) -> Option<bool> {
 }
 
 /// Caches a folder that was found.
-pub fn remember(path: &[u8], is_own: bool) {
+pub(crate) fn remember(path: &[u8], is_own: bool) {
     let Some(disk) = disk().filter(|_| path.len() <= LENGTH_MAX) else { return };
     with_slot(path, |folder| {
         folder.path[..path.len()].copy_from_slice(path);
@@ -58,7 +58,7 @@ pub fn remember(path: &[u8], is_own: bool) {
 }
 
 /// Invalidates the caches of all processes, after a folder was created, removed or renamed.
-pub fn forget() {
+pub(crate) fn forget() {
     if let Some(disk) = disk() {
         disk.folder_changes.fetch_add(1, Relaxed);
     }

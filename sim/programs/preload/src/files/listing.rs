@@ -54,7 +54,7 @@ static BOOKMARKS: [Bookmark; 1_024] =
     [const { Bookmark { at: TurnCell::new((0, 0)), name: TurnText::new(), rest: TurnCell::none() } }; 1_024];
 
 /// `getdents64`
-pub fn read(fd: i32, out: &mut [u8]) -> Result<isize, i32> {
+pub(crate) fn read(fd: i32, out: &mut [u8]) -> Result<isize, i32> {
     let mut path = [0; PATH_MAX];
     let length = paths::path_of(fd, &mut path);
     let length = super::translation::to_name_of(fd, &mut path, length.max(0) as usize);
@@ -136,7 +136,7 @@ fn read_fd_folder(fd: i32, out: &mut [u8]) -> Result<isize, i32> {
 }
 
 /// Whether a host sees nothing in a folder.
-pub fn is_empty(place: &mut Place) -> Result<bool, i32> {
+pub(crate) fn is_empty(place: &mut Place) -> Result<bool, i32> {
     let mut is_empty = true;
     Listing::read(place, b"")?.each(place, 0, |_, name, _| {
         is_empty = matches!(name, b"." | b"..");
@@ -286,14 +286,14 @@ fn hash(name: &[u8]) -> [u8; 4] {
 }
 
 /// Whether the path is a whiteout: a link that marks a file as deleted.
-pub fn is_deleted(path: &CStr) -> bool {
+pub(crate) fn is_deleted(path: &CStr) -> bool {
     let mut text = [0; 16];
     let length = system::read_link(path, &mut text);
     length > 0 && text[..length as usize] == *DELETED.to_bytes()
 }
 
 /// Calls `work` with the type, name and inode number of each entry of one real folder.
-pub fn each_of(path: &CStr, work: impl FnMut(u8, &[u8], u64)) {
+pub(crate) fn each_of(path: &CStr, work: impl FnMut(u8, &[u8], u64)) {
     each_in(system::open(path, abi::O_DIRECTORY | abi::CLOEXEC, 0), work);
 }
 
@@ -321,7 +321,7 @@ pub(super) fn each_with(buffer: &mut [u8], fd: isize, mut work: impl FnMut(u8, &
 }
 
 /// Calls `work` with each entry that the host's own disk has in a folder.
-pub fn each_own(place: &mut Place, mut work: impl FnMut(&Place)) {
+pub(crate) fn each_own(place: &mut Place, mut work: impl FnMut(&Place)) {
     let fd = system::open(&place.upper(), abi::O_DIRECTORY | abi::CLOEXEC, 0);
     each_in(fd, |_, name, _| {
         if !matches!(name, b"." | b"..") {

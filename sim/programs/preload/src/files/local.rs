@@ -58,7 +58,7 @@ impl Paths {
 ///
 /// # Safety
 /// `number` is `bind` or `connect`. The second argument points to as many readable bytes as the third says.
-pub unsafe fn name(number: usize, [fd, address, length, ..]: Arguments) -> Option<isize> {
+pub(crate) unsafe fn name(number: usize, [fd, address, length, ..]: Arguments) -> Option<isize> {
     // SAFETY: `bind` and `connect` only read the address, which is borrowed.
     let invoke = |address: &[u8]| unsafe { raw::call(number, [fd, address.as_ptr() as usize, address.len(), 0, 0, 0]) };
     // The kernel must not block if the listener's backlog is full, so the call is made non-blocking and retried.
@@ -102,7 +102,7 @@ pub(crate) unsafe fn option(arguments @ [_, level, option, out, length, _]: Argu
 ///
 /// # Safety
 /// `address` is null or points to `length` readable bytes.
-pub unsafe fn with_address(
+pub(crate) unsafe fn with_address(
     number: usize,
     address: usize,
     length: usize,
@@ -151,7 +151,7 @@ fn with_path(number: usize, path: &[u8], work: impl FnOnce(&[u8]) -> isize) -> R
 ///
 /// # Safety
 /// `length` points to an aligned, writable `u32`, and `out` to that many writable bytes.
-pub unsafe fn own_or_peer(number: usize, [fd, out, length, ..]: Arguments) -> isize {
+pub(crate) unsafe fn own_or_peer(number: usize, [fd, out, length, ..]: Arguments) -> isize {
     // SAFETY: the caller guarantees `out` and `length`, and the kernel writes to the buffer that it is given.
     unsafe { with_socket_name(out, length, |buffer, used| raw::call(number, [fd, buffer, used, 0, 0, 0])) }
 }

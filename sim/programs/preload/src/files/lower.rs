@@ -24,7 +24,6 @@ use crate::{
 pub const FIRST_SECOND: i64 = 1 << 28;
 
 /// The number that the time of the first shared file encodes. No image has as many files.
-#[doc(hidden)]
 pub const FIRST_SHARED: u32 = 1 << 24;
 
 /// An entry of the index: user, group, mode, and modification time in seconds. The first entry belongs to no file.

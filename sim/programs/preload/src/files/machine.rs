@@ -69,7 +69,7 @@ pub const PENDING_AT: usize = core::mem::offset_of!(State, pending);
 static MAPPED: AtomicPtr<State> = AtomicPtr::new(null_mut());
 
 /// The machine's disk, if it has one of its own.
-pub fn disk() -> Option<&'static Disk> {
+pub(crate) fn disk() -> Option<&'static Disk> {
     state().map(|state| &state.disk)
 }
 
@@ -92,7 +92,7 @@ fn state() -> Option<&'static State> {
 }
 
 /// Whether changes are recorded in the journal.
-pub fn is_journaled() -> bool {
+pub(crate) fn is_journaled() -> bool {
     disk().is_some_and(|disk| disk.is_journaled.load(Relaxed) != 0)
 }
 
@@ -114,7 +114,7 @@ pub(super) fn free_space(bytes: u64) {
 }
 
 /// Sets up the machine's disk for a process that the supervisor has started.
-pub fn begin() {
+pub(crate) fn begin() {
     if paths::root().is_empty() {
         return;
     }
@@ -164,7 +164,7 @@ fn open_beside(name: &str, flags: i32) -> Result<i32, isize> {
 /// The kinds of disk fault. Each is drawn independently.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(u64)]
-pub enum Concern {
+pub(crate) enum Concern {
     /// A read fails.
     ReadFails = 1,
     /// A sync fails.
@@ -176,31 +176,31 @@ pub enum Concern {
 }
 
 /// Numbers a read. Reads and syncs are counted separately, so that faults of one kind do not change those of the other.
-pub fn next_read() -> u64 {
+pub(crate) fn next_read() -> u64 {
     life().counters.reads.change(|reads| reads + 1)
 }
 
 /// Numbers a sync.
-pub fn next_sync() -> u64 {
+pub(crate) fn next_sync() -> u64 {
     life().counters.syncs.change(|syncs| syncs + 1)
 }
 
 /// Draws whether a fault hits the call with this number.
-pub fn happens(concern: Concern, call: u64, permille: &AtomicU32) -> bool {
+pub(crate) fn happens(concern: Concern, call: u64, permille: &AtomicU32) -> bool {
     let permille = permille.load(Relaxed);
     let seed = threads::shared_page().map_or(0, |page| page.seed.load(Relaxed));
     permille > 0 && threads::draw(threads::mix(seed ^ concern as u64), 2, call) % 1_000 < u64::from(permille)
 }
 
 /// Delays the calling thread by `ns` of simulated time.
-pub fn takes(me: usize, ns: u64) {
+pub(crate) fn takes(me: usize, ns: u64) {
     if ns > 0 {
         turns::delay(me, ns);
     }
 }
 
 /// What the machine's wall clock shows at this time of the run.
-pub fn wall(at_ns: u64) -> abi::Timespec {
+pub(crate) fn wall(at_ns: u64) -> abi::Timespec {
     abi::Timespec::of_ns(wall_ns(at_ns))
 }
 

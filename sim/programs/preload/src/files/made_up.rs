@@ -102,17 +102,17 @@ const FILES: &[(&str, Content)] = &[
 ];
 
 /// Returns the paths of all generated files.
-pub fn paths() -> impl Iterator<Item = &'static [u8]> {
+pub(crate) fn paths() -> impl Iterator<Item = &'static [u8]> {
     FILES.iter().map(|(path, _)| path.as_bytes())
 }
 
 /// Whether reading from a path gives random numbers.
-pub fn is_random(path: &[u8]) -> bool {
+pub(crate) fn is_random(path: &[u8]) -> bool {
     matches!(path, b"/dev/urandom" | b"/dev/random")
 }
 
 /// Opens a generated file. Returns `None` if the path is not one.
-pub fn open(path: &[u8], flags: i32) -> Option<isize> {
+pub(crate) fn open(path: &[u8], flags: i32) -> Option<isize> {
     if is_random(path) {
         return Some(system::open(c"/dev/urandom", flags, 0));
     }
@@ -286,7 +286,7 @@ fn host_name_line(text: &mut [u8; 128]) -> &[u8] {
     let page = threads::shared_page();
     let name = page.and_then(|page| names::of(page, page.address.load(Relaxed)));
     let mut length = 0;
-    for byte in name.into_iter().flatten().chain([b'\n']) {
+    for byte in name.into_iter().flatten().chain(*b"\n") {
         text[length] = byte;
         length += 1;
     }

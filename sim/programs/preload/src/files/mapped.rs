@@ -65,7 +65,7 @@ pub(super) unsafe fn map(arguments @ [_, length, _, flags, fd, _]: Arguments) ->
 
 /// Reports a writable shared mapping of one of the host's own files to the supervisor. Shared memory is never reported, and
 /// a scratch file only once it is synced.
-pub fn maps([_, _, protection, flags, fd, _]: Arguments) {
+pub(crate) fn maps([_, _, protection, flags, fd, _]: Arguments) {
     let is_written = protection as i32 & abi::PROT_WRITE != 0 && flags as i32 & abi::MAP_SHARED != 0;
     let Some(open) = open::get(fd as i32).filter(|open| is_written && open.is(OWN)) else { return };
     // The flag `SAID` makes sure that an open file is dealt with only once.

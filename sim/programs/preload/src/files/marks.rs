@@ -38,7 +38,7 @@ pub(super) fn set_read_time(status: &Status, time: Timespec) {
 }
 
 /// The file's number, if it is one of the host's own.
-pub fn number(status: &Status) -> Option<u32> {
+pub(crate) fn number(status: &Status) -> Option<u32> {
     (status.read.seconds == MARK_SECONDS).then_some(status.read.nanoseconds as u32)
 }
 
@@ -53,7 +53,7 @@ pub const fn shifted(time: Timespec) -> Timespec {
 }
 
 /// Allocates the number of a file that is about to be created.
-pub fn next() -> u32 {
+pub(crate) fn next() -> u32 {
     disk().map_or(0, |disk| disk.files.fetch_add(1, Relaxed) + 1)
 }
 
@@ -62,14 +62,14 @@ fn now() -> Timespec {
 }
 
 /// Marks a new file as the host's own, and returns its number.
-pub fn mark(path: &CStr) -> u32 {
+pub(crate) fn mark(path: &CStr) -> u32 {
     let number = next();
     system::set_times(path, Some(of_number(number)), Some(now()));
     number
 }
 
 /// As [`mark`], for an open file.
-pub fn mark_open(fd: i32) -> u32 {
+pub(crate) fn mark_open(fd: i32) -> u32 {
     let number = next();
     system::set_times_of(fd, Some(of_number(number)), Some(now()));
     number
@@ -77,7 +77,7 @@ pub fn mark_open(fd: i32) -> u32 {
 
 /// Turns the real status of one of the host's own files into what programs see. If the kernel has set the `mtime`, it becomes
 /// the time of the last known write, or else now, and `set` stores that in the real file.
-pub fn told(status: &mut Status, set: impl FnOnce(Option<Timespec>, Timespec)) {
+pub(crate) fn told(status: &mut Status, set: impl FnOnce(Option<Timespec>, Timespec)) {
     let known = number(status);
     let number = known.unwrap_or_else(next);
     if status.changed.seconds < SHIFT {

@@ -74,7 +74,7 @@ const CWD: usize = abi::AT_FDCWD as usize;
 /// # Safety
 /// Every path among `arguments` is null or a C string. Every other pointer is valid and aligned for what system call
 /// `number` reads or writes through it, until this returns.
-pub unsafe fn answer(me: usize, number: usize, arguments: Arguments) -> isize {
+pub(crate) unsafe fn answer(me: usize, number: usize, arguments: Arguments) -> isize {
     // The root is empty if the host has no disk of its own.
     if paths::root().is_empty() && !matches!(number, nr::OPEN | nr::OPENAT) {
         // SAFETY: the kernel gets the call unchanged, with the pointers that the caller guarantees for it.

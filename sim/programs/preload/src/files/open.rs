@@ -29,13 +29,13 @@ use crate::{
 };
 
 /// Flag: the file is on the host's own disk.
-pub const OWN: u32 = 1;
+pub(crate) const OWN: u32 = 1;
 /// Flag: the file is the random device.
-pub const RANDOM: u32 = 2;
+pub(crate) const RANDOM: u32 = 2;
 /// Flag: the file was written since its stored `mtime` was last set.
-pub const CHANGED: u32 = 8;
+pub(crate) const CHANGED: u32 = 8;
 /// Flag: a writable mapping of the file has already been handled for the journal.
-pub const SAID: u32 = 16;
+pub(crate) const SAID: u32 = 16;
 /// Flag: what is written is on the disk when the call returns.
 pub(crate) const SYNCS: u32 = 32;
 /// Flag: the file is the host's own, and in a tmpfs.
@@ -47,18 +47,18 @@ const MOUNT_SHIFT: u32 = 16;
 const UNCOMPILED_MAX: u32 = 100;
 
 /// The simulation's state of an open file that is the host's own, or the random device.
-pub struct Open {
+pub(crate) struct Open {
     /// The flags above.
-    pub flags: AtomicU32,
+    pub(crate) flags: AtomicU32,
     /// Its simulated inode number, if it is the host's own.
-    pub file: AtomicU32,
+    pub(crate) file: AtomicU32,
     /// When it was last written to.
-    pub changed_ns: AtomicU64,
+    pub(crate) changed_ns: AtomicU64,
 }
 
 impl Open {
     /// Whether it has one of these flags.
-    pub fn is(&self, flags: u32) -> bool {
+    pub(crate) fn is(&self, flags: u32) -> bool {
         self.flags.load(Relaxed) & flags != 0
     }
 
@@ -83,7 +83,7 @@ impl Open {
 }
 
 /// Returns the simulation's state of an open file, if it has any.
-pub fn get(fd: i32) -> Option<&'static Open> {
+pub(crate) fn get(fd: i32) -> Option<&'static Open> {
     let description = descriptors::description(fd)?;
     matches!(description.kind.get(), Kind::File).then_some(&description.file)
 }
@@ -124,7 +124,7 @@ pub(crate) fn flush_mtime(fd: i32, open: &Open) {
 }
 
 /// Returns when this process last wrote to a file, if it has since the last call.
-pub fn changed_ns(file: u32) -> Option<u64> {
+pub(crate) fn changed_ns(file: u32) -> Option<u64> {
     let files = descriptors::all().filter_map(|(fd, _)| get(fd));
     let changed = files.filter(|open| open.is(CHANGED) && open.file.load(Relaxed) == file);
     changed.fold(None, |last, open| {
@@ -134,7 +134,7 @@ pub fn changed_ns(file: u32) -> Option<u64> {
 }
 
 /// `openat`
-pub fn open(folder: i32, path: &[u8], flags: i32, mode: u32) -> Result<isize, i32> {
+pub(crate) fn open(folder: i32, path: &[u8], flags: i32, mode: u32) -> Result<isize, i32> {
     crate::musl::restore_variable();
     // An image need not have the folder of the file of assertions.
     if path == crate::output::ASSERTIONS.as_bytes() && lower::is_image() {
@@ -300,7 +300,7 @@ fn create(place: &mut Place, flags: i32, mode: u32) -> Result<isize, i32> {
 }
 
 /// Records a change of an open file: updates its time, and appends the record to the journal.
-pub fn changes(fd: i32, record: Record, bytes: &[u8]) {
+pub(crate) fn changes(fd: i32, record: Record, bytes: &[u8]) {
     if let Some(open) = get(fd) {
         open.was_written();
     }
@@ -310,7 +310,7 @@ pub fn changes(fd: i32, record: Record, bytes: &[u8]) {
 }
 
 /// Applies the umask to the permissions of a new file, if the journal or the table of owners needs the result.
-pub fn masked(mode: u32) -> u32 {
+pub(crate) fn masked(mode: u32) -> u32 {
     if !is_journaled() && !owners::are_simulated() {
         return mode;
     }
@@ -327,7 +327,7 @@ pub(super) fn record_creation(place: &Place, file: u32, kind: u32, mode: u32) {
 }
 
 /// Records that the path of `place` now refers to this file.
-pub fn named(place: &Place, file: u32, mode: u32, flags: u64) {
+pub(crate) fn named(place: &Place, file: u32, mode: u32, flags: u64) {
     inodes::locate(file, place.name());
     inodes::touch(file);
     if is_journaled() {
@@ -375,7 +375,7 @@ fn open_system(place: &Place, flags: i32, mode: u32, writes: bool) -> Result<isi
 }
 
 /// Prepares for a new name: creates its folders on the host's disk, and removes a whiteout, the mark of a deleted file.
-pub fn prepare(place: &mut Place) {
+pub(crate) fn prepare(place: &mut Place) {
     make_folders(place);
     if place.found == Found::Nothing {
         // Only a whiteout can be there.
@@ -409,7 +409,7 @@ fn make_folder(folder: &Place, lower: Option<&Status>) {
 }
 
 /// Copies a file, folder or link from the lower layer to the host's own disk, unless it is there already.
-pub fn own(place: &mut Place) -> Result<(), i32> {
+pub(crate) fn own(place: &mut Place) -> Result<(), i32> {
     match place.found {
         Found::Own => return Ok(()),
         Found::Nothing => return Err(errno::ENOENT),
@@ -432,7 +432,7 @@ pub fn own(place: &mut Place) -> Result<(), i32> {
 }
 
 /// Creates a symbolic link.
-pub fn link(place: &Place, text: &CStr, flags: u64) -> Result<isize, i32> {
+pub(crate) fn link(place: &Place, text: &CStr, flags: u64) -> Result<isize, i32> {
     owners::create(new_link(place, text, flags)?, c"", folder_of(place.name()), abi::S_IFLNK | 0o777);
     Ok(0)
 }
@@ -487,7 +487,7 @@ fn copy_up(place: &Place, status: &Status) -> Result<(), i32> {
 }
 
 /// Records in the journal that an own file's permissions have changed.
-pub fn has_mode(place: &Place, mode: u32) {
+pub(crate) fn has_mode(place: &Place, mode: u32) {
     record_mode(&system::status(&place.merged(), 0).unwrap_or_default(), mode);
 }
 
@@ -498,7 +498,7 @@ pub(super) fn record_mode(status: &Status, mode: u32) {
 }
 
 /// `fchmod`
-pub fn set_mode(fd: i32, mode: u32) -> Result<isize, i32> {
+pub(crate) fn set_mode(fd: i32, mode: u32) -> Result<isize, i32> {
     if let Some(path) = real::path_of(fd, &mut [0; paths::PATH_MAX]) {
         return super::facts::change(nr::FCHMODAT, abi::AT_FDCWD, path, [mode as usize, 0, 0], 0);
     }
@@ -519,7 +519,7 @@ pub fn set_mode(fd: i32, mode: u32) -> Result<isize, i32> {
 }
 
 /// Drops the pending `mtime` of an open file, because the program has set a time itself.
-pub fn forget_change(fd: i32) {
+pub(crate) fn forget_change(fd: i32) {
     if let Some(open) = get(fd) {
         open.flags.fetch_and(!CHANGED, Relaxed);
     }

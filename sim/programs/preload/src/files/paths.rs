@@ -19,7 +19,7 @@ use crate::{
 };
 
 /// The longest path, with the zero at its end.
-pub const PATH_MAX: usize = 4_096;
+pub(crate) const PATH_MAX: usize = 4_096;
 
 /// The target of a whiteout.
 pub const DELETED: &CStr = c"\x1edeleted";
@@ -46,7 +46,7 @@ pub(crate) fn set_loading(is_loading: bool) {
 }
 
 /// A path buffer that always ends with a zero.
-pub struct Text {
+pub(crate) struct Text {
     bytes: [u8; PATH_MAX],
     length: usize,
 }
@@ -77,7 +77,7 @@ impl Text {
 
 /// What exists at a path.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Found {
+pub(crate) enum Found {
     /// A file on the host's own disk.
     Own,
     /// A file of the real machine, or of the image.
@@ -87,13 +87,13 @@ pub enum Found {
 }
 
 /// A resolved path.
-pub struct Place {
+pub(crate) struct Place {
     /// The host's folder, followed by the path below it.
     path: Text,
     /// The length of the host's folder in `path`.
     root: usize,
     /// What exists at the path.
-    pub found: Found,
+    pub(crate) found: Found,
 }
 
 impl Place {
@@ -155,22 +155,22 @@ impl Place {
     }
 
     /// Whether the path is in `/proc`, `/sys` or `/dev`, except for `/dev/shm`.
-    pub fn is_system(&self) -> bool {
+    pub(crate) fn is_system(&self) -> bool {
         is_system(self.name())
     }
 
     /// Whether the real machine has something there that the host could see.
-    pub fn has_real(&self) -> bool {
+    pub(crate) fn has_real(&self) -> bool {
         self.shows_real() && system::read_link(&self.lower(), &mut [0; 1]) != -(errno::ENOENT as isize)
     }
 
     /// Whether the host sees the real machine's file there, as long as it has none of its own.
-    pub fn shows_real(&self) -> bool {
+    pub(crate) fn shows_real(&self) -> bool {
         !hides_lower(self.name())
     }
 
     /// Calls `work` with the folder that this is in and each one above it, from the top.
-    pub fn folders(&mut self, mut work: impl FnMut(&Self)) {
+    pub(crate) fn folders(&mut self, mut work: impl FnMut(&Self)) {
         let length = self.path.length;
         for at in self.root + 1..length {
             if self.path.bytes[at] == b'/' {
@@ -182,7 +182,7 @@ impl Place {
     }
 
     /// Calls `work` with the folder that this is in.
-    pub fn folder<T>(&mut self, work: impl FnOnce(&Self) -> T) -> T {
+    pub(crate) fn folder<T>(&mut self, work: impl FnOnce(&Self) -> T) -> T {
         let path = &self.path.bytes[..self.path.length];
         let at = path.iter().rposition(|byte| *byte == b'/').unwrap_or(0);
         self.path.bytes[at] = 0;
@@ -192,7 +192,7 @@ impl Place {
     }
 
     /// Calls `work` with the entry `name` of this folder.
-    pub fn inside<T: Default>(&mut self, name: &[u8], work: impl FnOnce(&Self) -> T) -> T {
+    pub(crate) fn inside<T: Default>(&mut self, name: &[u8], work: impl FnOnce(&Self) -> T) -> T {
         self.descend(name, |inside| work(inside))
     }
 
@@ -316,7 +316,7 @@ enum Ahead {
 
 /// What to do with a symbolic link at the end of a path.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Last {
+pub(crate) enum Last {
     /// The link is followed.
     Followed,
     /// The link itself is meant.
@@ -326,7 +326,7 @@ pub enum Last {
 /// Resolves a path. A relative one starts at the open folder `folder`, or at the current one.
 ///
 /// With `makes`, the caller creates a file, and missing folders are allowed where a container's image would have them.
-pub fn find(folder: i32, path: &[u8], last: Last, makes: bool) -> Result<Place, i32> {
+pub(crate) fn find(folder: i32, path: &[u8], last: Last, makes: bool) -> Result<Place, i32> {
     walk(folder, path, last, makes.then_some(true))
 }
 
@@ -448,7 +448,7 @@ fn walk(folder: i32, path: &[u8], last: Last, makes: Option<bool>) -> Result<Pla
 }
 
 /// Resolves a path without a system call, if its folder is cached as the host's own. It assumes that the last name is no link.
-pub fn guess(folder: i32, path: &[u8]) -> Option<Place> {
+pub(crate) fn guess(folder: i32, path: &[u8]) -> Option<Place> {
     let mut place = Place { path: Text::new(), root: root().len(), found: Found::Own };
     place.path.push(root()).ok()?;
     if *path.first()? != b'/' {
@@ -472,22 +472,22 @@ fn folder_path(folder: i32, text: &mut [u8]) -> Result<&[u8], i32> {
 }
 
 /// Writes the real path of an open file to `text`. Returns its length, or a negated `errno`.
-pub fn path_of(fd: i32, text: &mut [u8]) -> isize {
+pub(crate) fn path_of(fd: i32, text: &mut [u8]) -> isize {
     system::read_link(link_of(fd).as_text(), text)
 }
 
 /// The path `/proc/self/fd/N` of an open file.
-pub struct LinkOf([u8; 32]);
+pub(crate) struct LinkOf([u8; 32]);
 
 impl LinkOf {
     /// Its path.
-    pub fn as_text(&self) -> &CStr {
+    pub(crate) fn as_text(&self) -> &CStr {
         CStr::from_bytes_until_nul(&self.0).unwrap_or_default()
     }
 }
 
 /// See [`LinkOf`].
-pub fn link_of(fd: i32) -> LinkOf {
+pub(crate) fn link_of(fd: i32) -> LinkOf {
     const FOLDER: &[u8] = b"/proc/self/fd/";
     let mut name = [0; 32];
     name[..FOLDER.len()].copy_from_slice(FOLDER);
@@ -499,7 +499,7 @@ pub fn link_of(fd: i32) -> LinkOf {
 }
 
 /// The folder that is the host's own disk; empty if it has none.
-pub fn root() -> &'static [u8] {
+pub(crate) fn root() -> &'static [u8] {
     let Some(page) = threads::shared_page() else { return &[] };
     let length = page.root_length.load(Relaxed) as usize;
     // SAFETY: the length is cut to that of `root`, whose page is never unmapped, and an `AtomicU8` is laid out as a
@@ -508,7 +508,7 @@ pub fn root() -> &'static [u8] {
 }
 
 /// Remembers the folder in which the run was started, and leaves it: a service begins at the root.
-pub fn begin() {
+pub(crate) fn begin() {
     let mut text = [0; PATH_MAX];
     let length = system::current_folder(&mut text) - 1;
     if length > 1 {
@@ -525,12 +525,12 @@ fn workspace_of(path: &[u8]) -> &[u8] {
 }
 
 /// Whether a path is this folder, or below it.
-pub fn is_in(path: &[u8], folder: &[u8]) -> bool {
+pub(crate) fn is_in(path: &[u8], folder: &[u8]) -> bool {
     path.strip_prefix(folder).is_some_and(|rest| matches!(rest, [] | [b'/', ..]))
 }
 
 /// Whether a path is in `/proc`, `/sys` or `/dev`, except for `/dev/shm`.
-pub fn is_system(path: &[u8]) -> bool {
+pub(crate) fn is_system(path: &[u8]) -> bool {
     is_in(path, b"/proc") || is_in(path, b"/sys") || (is_in(path, b"/dev") && !is_in(path, b"/dev/shm"))
 }
 

@@ -11,7 +11,7 @@ use super::{
 
 /// Returns the path of the real file to which a link such as `/proc/self/fd/3` leads. Returns `None` if it leads to a file
 /// of the host, a pipe, a socket or memory.
-pub fn behind<'a>(link: &CStr, buffer: &'a mut [u8; PATH_MAX]) -> Option<&'a [u8]> {
+pub(crate) fn behind<'a>(link: &CStr, buffer: &'a mut [u8; PATH_MAX]) -> Option<&'a [u8]> {
     let length = usize::try_from(system::read_link(link, buffer)).ok()?;
     let is_own = system::status(link, 0).ok().as_ref().and_then(marks::number).is_some();
     let path = &buffer[..length];
@@ -21,11 +21,11 @@ pub fn behind<'a>(link: &CStr, buffer: &'a mut [u8; PATH_MAX]) -> Option<&'a [u8
 }
 
 /// The path of the real file that a descriptor has open.
-pub fn path_of(fd: i32, room: &mut [u8; PATH_MAX]) -> Option<&[u8]> {
+pub(crate) fn path_of(fd: i32, room: &mut [u8; PATH_MAX]) -> Option<&[u8]> {
     if open::get(fd).is_some_and(|open| open.is(open::OWN)) { None } else { behind(paths::link_of(fd).as_text(), room) }
 }
 
 /// Whether a descriptor refers to a real file. No lock is taken on one, since real processes and other runs would see it.
-pub fn is_real(fd: i32) -> bool {
+pub(crate) fn is_real(fd: i32) -> bool {
     path_of(fd, &mut [0; PATH_MAX]).is_some()
 }

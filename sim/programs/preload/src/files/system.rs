@@ -20,24 +20,24 @@ const OMITTED: Timespec = Timespec { seconds: 0, nanoseconds: (1 << 30) - 2 };
 /// `struct stat`. Its layout differs between processors only in the middle and in the padding at the end.
 #[repr(C)]
 #[derive(Debug, Clone, Copy, Default)]
-pub struct Status {
+pub(crate) struct Status {
     /// The device that the file is on.
-    pub device: u64,
+    pub(crate) device: u64,
     /// The inode number.
-    pub number: u64,
+    pub(crate) number: u64,
     middle: [u32; 8],
     /// The size in bytes.
-    pub size: i64,
+    pub(crate) size: i64,
     /// `st_blksize`: the preferred size of a write.
-    pub block: u64,
+    pub(crate) block: u64,
     /// The 512-byte blocks in use.
-    pub blocks: i64,
+    pub(crate) blocks: i64,
     /// `st_atime`: when the file was last read.
-    pub read: Timespec,
+    pub(crate) read: Timespec,
     /// `st_mtime`: when its content last changed.
-    pub changed: Timespec,
+    pub(crate) changed: Timespec,
     /// `st_ctime`: when anything about it last changed.
-    pub touched: Timespec,
+    pub(crate) touched: Timespec,
     rest: [u64; if cfg!(target_arch = "x86_64") { 3 } else { 1 }],
 }
 
@@ -49,12 +49,12 @@ const RDEV_AT: usize = if cfg!(target_arch = "x86_64") { 6 } else { 4 };
 
 impl Status {
     /// Builds a status from a size, an `atime` and an `mtime`.
-    pub fn of(size: u64, read: Timespec, changed: Timespec) -> Self {
+    pub(crate) fn of(size: u64, read: Timespec, changed: Timespec) -> Self {
         Self { size: size as i64, read, changed, ..Self::default() }
     }
 
     /// Type and permissions.
-    pub const fn mode(&self) -> u32 {
+    pub(crate) const fn mode(&self) -> u32 {
         self.middle[MODE_AT]
     }
 
@@ -95,7 +95,7 @@ impl Status {
     }
 
     /// Whether it is of this type (`S_IF…`).
-    pub const fn is(&self, kind: u32) -> bool {
+    pub(crate) const fn is(&self, kind: u32) -> bool {
         self.mode() & abi::S_IFMT == kind
     }
 }
@@ -115,7 +115,7 @@ fn plain_call(number: usize, arguments: raw::Arguments) -> isize {
 }
 
 /// Converts a raw result to a `Result` whose error is the `errno`.
-pub const fn done(result: isize) -> Result<isize, i32> {
+pub(crate) const fn done(result: isize) -> Result<isize, i32> {
     if result < 0 { Err(-result as i32) } else { Ok(result) }
 }
 
@@ -125,24 +125,24 @@ pub(crate) fn last_name(path: &[u8]) -> &[u8] {
 }
 
 /// Opens a file.
-pub fn open(path: &CStr, flags: i32, mode: u32) -> isize {
+pub(crate) fn open(path: &CStr, flags: i32, mode: u32) -> isize {
     path_call(nr::OPENAT, CWD, path, [flags as usize, mode as usize, 0])
 }
 
 /// Writes the target of a symbolic link to `text`, and returns its length.
-pub fn read_link(path: &CStr, text: &mut [u8]) -> isize {
+pub(crate) fn read_link(path: &CStr, text: &mut [u8]) -> isize {
     path_call(nr::READLINKAT, CWD, path, [text.as_mut_ptr() as usize, text.len(), 0])
 }
 
 /// `fstatat` of a path.
-pub fn status(path: &CStr, flags: i32) -> Result<Status, i32> {
+pub(crate) fn status(path: &CStr, flags: i32) -> Result<Status, i32> {
     let mut status = Status::default();
     let result = path_call(nr::NEWFSTATAT, CWD, path, [&raw mut status as usize, flags as usize, 0]);
     if result < 0 { Err(-result as i32) } else { Ok(status) }
 }
 
 /// `fstatat` of an entry of an open folder. A link is not followed.
-pub fn status_at(folder: i32, name: &CStr) -> Result<Status, i32> {
+pub(crate) fn status_at(folder: i32, name: &CStr) -> Result<Status, i32> {
     let mut status = Status::default();
     let rest = [&raw mut status as usize, abi::AT_SYMLINK_NOFOLLOW as usize, 0];
     let result = path_call(nr::NEWFSTATAT, folder as usize, name, rest);
@@ -150,7 +150,7 @@ pub fn status_at(folder: i32, name: &CStr) -> Result<Status, i32> {
 }
 
 /// `fstat`
-pub fn status_of(fd: i32) -> Result<Status, i32> {
+pub(crate) fn status_of(fd: i32) -> Result<Status, i32> {
     let mut status = Status::default();
     // SAFETY: `fstat` writes a `struct stat` to the local `status`, which is at least as large on both processors.
     let result = unsafe { raw::call(nr::FSTAT, [fd as usize, &raw mut status as usize, 0, 0, 0, 0]) };
@@ -158,46 +158,46 @@ pub fn status_of(fd: i32) -> Result<Status, i32> {
 }
 
 /// Sets the `atime` and `mtime` of a path, without following a link. A time that is `None` stays unchanged.
-pub fn set_times(path: &CStr, read: Option<Timespec>, changed: Option<Timespec>) -> isize {
+pub(crate) fn set_times(path: &CStr, read: Option<Timespec>, changed: Option<Timespec>) -> isize {
     let times = [read.unwrap_or(OMITTED), changed.unwrap_or(OMITTED)];
     path_call(nr::UTIMENSAT, CWD, path, [&raw const times as usize, abi::AT_SYMLINK_NOFOLLOW as usize, 0])
 }
 
 /// Sets the times of an open file.
-pub fn set_times_of(fd: i32, read: Option<Timespec>, changed: Option<Timespec>) -> isize {
+pub(crate) fn set_times_of(fd: i32, read: Option<Timespec>, changed: Option<Timespec>) -> isize {
     let times = [read.unwrap_or(OMITTED), changed.unwrap_or(OMITTED)];
     // SAFETY: `utimensat` reads the two local `times`. The null path means the open file itself.
     unsafe { raw::call(nr::UTIMENSAT, [fd as usize, 0, &raw const times as usize, 0, 0, 0]) }
 }
 
 /// Makes a folder.
-pub fn make_folder(path: &CStr, mode: u32) -> isize {
+pub(crate) fn make_folder(path: &CStr, mode: u32) -> isize {
     path_call(nr::MKDIRAT, CWD, path, [mode as usize, 0, 0])
 }
 
 /// Sets permissions.
-pub fn set_mode(path: &CStr, mode: u32) {
+pub(crate) fn set_mode(path: &CStr, mode: u32) {
     path_call(nr::FCHMODAT, CWD, path, [mode as usize, 0, 0]);
 }
 
 /// Sets the umask, and returns the previous one.
-pub fn set_mask(mask: u32) -> u32 {
+pub(crate) fn set_mask(mask: u32) -> u32 {
     plain_call(nr::UMASK, [mask as usize, 0, 0, 0, 0, 0]) as u32
 }
 
 /// Removes a name; with `AT_REMOVEDIR`, that of a folder.
-pub fn remove(path: &CStr, flags: i32) -> isize {
+pub(crate) fn remove(path: &CStr, flags: i32) -> isize {
     path_call(nr::UNLINKAT, CWD, path, [flags as usize, 0, 0])
 }
 
 /// Makes a symbolic link.
-pub fn make_link(text: &CStr, path: &CStr) -> isize {
+pub(crate) fn make_link(text: &CStr, path: &CStr) -> isize {
     // SAFETY: both pointers of `symlinkat` are C strings that are borrowed for the call.
     unsafe { raw::call(nr::SYMLINKAT, [text.as_ptr() as usize, CWD, path.as_ptr() as usize, 0, 0, 0]) }
 }
 
 /// Gives a file an additional name (`linkat`), or a new one (`renameat2`).
-pub fn name_also(number: usize, old: &CStr, new: &CStr, flags: i32) -> isize {
+pub(crate) fn name_also(number: usize, old: &CStr, new: &CStr, flags: i32) -> isize {
     let (old, new) = (old.as_ptr() as usize, new.as_ptr() as usize);
     // SAFETY: both paths are C strings that are borrowed for the call. The callers in `tree` pass `linkat` or
     // `renameat2`, which take no other pointer; the signature does not enforce that.
@@ -205,47 +205,47 @@ pub fn name_also(number: usize, old: &CStr, new: &CStr, flags: i32) -> isize {
 }
 
 /// Writes the current folder to `text`. Returns its length, including the final zero.
-pub fn current_folder(text: &mut [u8]) -> isize {
+pub(crate) fn current_folder(text: &mut [u8]) -> isize {
     // SAFETY: `getcwd` writes at most `text.len()` bytes to the exclusively borrowed `text`.
     unsafe { raw::call(nr::GETCWD, [text.as_mut_ptr() as usize, text.len(), 0, 0, 0, 0]) }
 }
 
 /// `chdir`
-pub fn change_folder(path: &CStr) -> isize {
+pub(crate) fn change_folder(path: &CStr) -> isize {
     // SAFETY: the only pointer of `chdir` is the path, a C string that is borrowed for the call.
     unsafe { raw::call(nr::CHDIR, [path.as_ptr() as usize, 0, 0, 0, 0, 0]) }
 }
 
 /// `getdents64`
-pub fn entries(fd: i32, out: &mut [u8]) -> isize {
+pub(crate) fn entries(fd: i32, out: &mut [u8]) -> isize {
     // SAFETY: `getdents64` writes at most `out.len()` bytes to the exclusively borrowed `out`.
     unsafe { raw::call(nr::GETDENTS64, [fd as usize, out.as_mut_ptr() as usize, out.len(), 0, 0, 0]) }
 }
 
 /// `lseek`. `from` is 0 for the beginning, 1 for the current position, and 2 for the end.
-pub fn seek(fd: i32, offset: i64, from: i32) -> isize {
+pub(crate) fn seek(fd: i32, offset: i64, from: i32) -> isize {
     plain_call(nr::LSEEK, [fd as usize, offset as usize, from as usize, 0, 0, 0])
 }
 
 /// Sets the size of an open file.
-pub fn resize(fd: i32, size: usize) -> isize {
+pub(crate) fn resize(fd: i32, size: usize) -> isize {
     plain_call(nr::FTRUNCATE, [fd as usize, size, 0, 0, 0, 0])
 }
 
 /// Moves an open file to the descriptor `new`, which outlasts `exec`.
-pub fn move_to(fd: i32, new: i32) {
+pub(crate) fn move_to(fd: i32, new: i32) {
     plain_call(nr::DUP3, [fd as usize, new as usize, 0, 0, 0, 0]);
     raw::close(fd);
 }
 
 /// `read`
-pub fn read(fd: i32, out: &mut [u8]) -> isize {
+pub(crate) fn read(fd: i32, out: &mut [u8]) -> isize {
     // SAFETY: `read` writes at most `out.len()` bytes to the exclusively borrowed `out`.
     unsafe { raw::call(nr::READ, [fd as usize, out.as_mut_ptr() as usize, out.len(), 0, 0, 0]) }
 }
 
 /// Maps zeroed memory for the rest of the process's life. Returns `None` if there is no memory.
-pub fn memory(size: usize) -> Option<&'static mut [u8]> {
+pub(crate) fn memory(size: usize) -> Option<&'static mut [u8]> {
     const READ_AND_WRITE: usize = 3;
     // `MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE`: no space is reserved for what is never touched.
     const PRIVATE_WITHOUT_FILE: usize = 0x4022;

@@ -2,7 +2,6 @@
 
 use core::sync::atomic::Ordering::Relaxed;
 
-pub use super::mapped::maps;
 use super::{
     inodes,
     journal::{self, Record, What},
@@ -35,7 +34,7 @@ const READS: [usize; 5] = [nr::READ, nr::PREAD64, nr::READV, nr::PREADV, nr::PRE
 /// # Safety
 /// `number` is `read`, `write` or one of their forms with an offset or a vector. Its buffer, or its aligned array of
 /// `IoVec`s and each buffer in that, has the stated length, and is writable if the call reads the file.
-pub unsafe fn transfer(me: usize, number: usize, arguments: Arguments) -> Option<isize> {
+pub(crate) unsafe fn transfer(me: usize, number: usize, arguments: Arguments) -> Option<isize> {
     let open = open::get(arguments[0] as i32)?;
     let reads = READS.contains(&number);
     if open.is(RANDOM) && reads {
@@ -205,7 +204,7 @@ fn reserve_space(disk: &Disk, fd: i32, end: u64) -> Result<(), i32> {
 }
 
 /// `fsync` and `fdatasync`. The kernel need not write anything: the supervisor decides what survives a power cut.
-pub fn sync(me: usize, fd: i32) -> Result<isize, i32> {
+pub(crate) fn sync(me: usize, fd: i32) -> Result<isize, i32> {
     if open::is_in_memory(fd) {
         return Ok(0);
     }
@@ -258,7 +257,7 @@ fn number_by_path(fd: i32) -> Result<u32, i32> {
 }
 
 /// `ftruncate`
-pub fn resize(fd: i32, size: usize) -> Result<isize, i32> {
+pub(crate) fn resize(fd: i32, size: usize) -> Result<isize, i32> {
     // The supervisor reads the host's output, so it is never truncated.
     if open::get(fd).is_none() && crate::output::is_open_as(fd) {
         return Ok(0);
@@ -276,7 +275,7 @@ pub fn resize(fd: i32, size: usize) -> Result<isize, i32> {
 }
 
 /// `truncate`
-pub fn resize_path(path: &[u8], size: usize) -> Result<isize, i32> {
+pub(crate) fn resize_path(path: &[u8], size: usize) -> Result<isize, i32> {
     let fd = open::open(abi::AT_FDCWD, path, abi::O_WRONLY | abi::CLOEXEC, 0)? as i32;
     let result = resize(fd, size);
     crate::descriptors::remove(fd);
@@ -285,7 +284,7 @@ pub fn resize_path(path: &[u8], size: usize) -> Result<isize, i32> {
 }
 
 /// `fallocate`
-pub fn allocate(fd: i32, arguments: Arguments) -> Result<isize, i32> {
+pub(crate) fn allocate(fd: i32, arguments: Arguments) -> Result<isize, i32> {
     const KEEPS_SIZE: usize = 1;
     let [_, mode, offset, length, ..] = arguments;
     let own = open::get(fd).filter(|open| open.is(OWN)).zip(disk());
@@ -317,7 +316,7 @@ pub fn allocate(fd: i32, arguments: Arguments) -> Result<isize, i32> {
 ///
 /// # Safety
 /// `from_at` and `to_at` are each null or point to an aligned, writable `i64`, and not both to the same one.
-pub unsafe fn copy(me: usize, from: i32, from_at: usize, to: i32, to_at: usize, count: usize) -> isize {
+pub(crate) unsafe fn copy(me: usize, from: i32, from_at: usize, to: i32, to_at: usize, count: usize) -> isize {
     let (mut buffer, mut copied, mut result) = ([0_u8; 16_384], 0, 0);
     // SAFETY: the caller guarantees that each pointer is null or points to an aligned `i64` of its own.
     let (from_at, to_at) = unsafe { ((from_at as *mut i64).as_mut(), (to_at as *mut i64).as_mut()) };
@@ -386,7 +385,7 @@ pub(crate) unsafe fn splice(me: usize, [from, from_at, to, to_at, count, flags]:
 }
 
 /// `flock`. A blocking call is retried, so that others get their turn meanwhile.
-pub fn lock(me: usize, fd: usize, operation: usize) -> isize {
+pub(crate) fn lock(me: usize, fd: usize, operation: usize) -> isize {
     loop {
         let result = super::lower_locks::try_lock(fd as i32, operation);
         if result != failed(errno::EAGAIN) || operation as i32 & abi::LOCK_NB != 0 {

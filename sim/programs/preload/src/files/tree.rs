@@ -16,7 +16,7 @@ use super::{
 use crate::{abi, abi::errno, abi::nr, raw};
 
 /// `mkdirat`
-pub fn make_folder(folder: i32, path: &[u8], mode: u32) -> Result<isize, i32> {
+pub(crate) fn make_folder(folder: i32, path: &[u8], mode: u32) -> Result<isize, i32> {
     let mut place = claim_unused(paths::find_for_folder(folder, path)?)?;
     done(system::make_folder(&place.upper(), mode))?;
     known::forget();
@@ -27,12 +27,12 @@ pub fn make_folder(folder: i32, path: &[u8], mode: u32) -> Result<isize, i32> {
 }
 
 /// `symlinkat`
-pub fn make_link(text: &CStr, folder: i32, path: &[u8]) -> Result<isize, i32> {
+pub(crate) fn make_link(text: &CStr, folder: i32, path: &[u8]) -> Result<isize, i32> {
     link(&new_name(folder, path)?, text, 0)
 }
 
 /// `mknodat`
-pub fn make_node(folder: i32, path: &[u8], mode: u32, device: usize) -> Result<isize, i32> {
+pub(crate) fn make_node(folder: i32, path: &[u8], mode: u32, device: usize) -> Result<isize, i32> {
     // A device node would lead to a real device.
     if matches!(mode & abi::S_IFMT, abi::S_IFCHR | abi::S_IFBLK) {
         return Err(errno::EPERM);
@@ -48,7 +48,7 @@ pub fn make_node(folder: i32, path: &[u8], mode: u32, device: usize) -> Result<i
 }
 
 /// `linkat`
-pub fn link_also(folder: i32, path: &[u8], new_folder: i32, new: &[u8], flags: i32) -> Result<isize, i32> {
+pub(crate) fn link_also(folder: i32, path: &[u8], new_folder: i32, new: &[u8], flags: i32) -> Result<isize, i32> {
     let open = paths::link_of(folder);
     let (path, is_open) = if path.is_empty() && flags & abi::AT_EMPTY_PATH != 0 {
         (open.as_text().to_bytes(), true)
@@ -77,7 +77,7 @@ pub fn link_also(folder: i32, path: &[u8], new_folder: i32, new: &[u8], flags: i
 }
 
 /// `unlinkat`
-pub fn remove(folder: i32, path: &[u8], flags: i32) -> Result<isize, i32> {
+pub(crate) fn remove(folder: i32, path: &[u8], flags: i32) -> Result<isize, i32> {
     let mut place = find_removable(folder, path)?;
     permissions::may_change_name(&place)?;
     // `Found::Real` and `has_real` mean the lower layer. `own` copies a file up from there, and `named` journals a name.
@@ -107,7 +107,7 @@ pub fn remove(folder: i32, path: &[u8], flags: i32) -> Result<isize, i32> {
 }
 
 /// `renameat2`
-pub fn rename(folder: i32, old: &[u8], new_folder: i32, new: &[u8], flags: i32) -> Result<isize, i32> {
+pub(crate) fn rename(folder: i32, old: &[u8], new_folder: i32, new: &[u8], flags: i32) -> Result<isize, i32> {
     let mut from = find_removable(folder, old)?;
     let mut to = paths::find(new_folder, new, Last::Kept, true)?;
     if to.is_system() || crosses_mounts(&from, &to) {

@@ -31,7 +31,7 @@ const REAL: &[&[u8]] = &[
 ];
 
 /// Whether a host sees this path of the system.
-pub fn is_visible(path: &[u8]) -> bool {
+pub(crate) fn is_visible(path: &[u8]) -> bool {
     if provided::File::at(path).is_some() || provided::is_folder(path) {
         return true;
     }
@@ -44,7 +44,7 @@ pub fn is_visible(path: &[u8]) -> bool {
 }
 
 /// If an `open` has failed only because the path is hidden, returns the part of the path that the trace should name.
-pub fn withheld(path: &[u8]) -> Option<&[u8]> {
+pub(crate) fn withheld(path: &[u8]) -> Option<&[u8]> {
     /// These are not reported. Most runtimes look for a container's limits, and shells for a terminal, and do without.
     const EXPECTED: [&[u8]; 5] =
         [b"/dev/tty", b"/proc/cgroups", b"/proc/self/cgroup", b"/proc/self/mountinfo", b"/sys/fs/cgroup"];

@@ -2,9 +2,7 @@
 //! detail of a report, or that read stacks. It changes nothing that a program can see.
 
 mod files;
-#[doc(hidden)]
 pub mod requests;
-#[doc(hidden)]
 pub mod stacks;
 pub mod steps;
 mod waits;

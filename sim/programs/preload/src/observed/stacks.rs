@@ -16,7 +16,7 @@ use crate::{
 };
 
 /// The most methods that can get a wrapper in one process. uvloop has twelve.
-pub const METHODS_MAX: usize = 16;
+pub(crate) const METHODS_MAX: usize = 16;
 
 /// After this many stops, which take about ten seconds, a host's stacks are no longer read.
 const STOPS_MAX: u32 = 100_000;

@@ -111,7 +111,7 @@ pub struct StepCall<'a> {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 #[repr(u8)]
 #[non_exhaustive]
-pub enum Telling {
+pub enum ReportedCalls {
     /// No call is reported.
     Nothing,
     /// Calls on files are reported.
@@ -123,7 +123,7 @@ pub enum Telling {
 /// This module's part of the state that a host's processes share.
 #[repr(C)]
 pub(super) struct Steps {
-    level: TurnCell<Telling>,
+    level: TurnCell<ReportedCalls>,
     is_holding: TurnCell<bool>,
     /// The kind and the extension of the call that is to be held, and how many such calls are still to come.
     awaited: TurnCell<(StepKind, u64)>,
@@ -136,7 +136,7 @@ pub(super) struct Steps {
 
 impl StepKind {
     /// All of them, in the order of their numbers.
-    pub const ALL: &[Self] = &[
+    pub(crate) const ALL: &[Self] = &[
         Self::Open,
         Self::Read,
         Self::Create,
@@ -158,7 +158,6 @@ impl StepKind {
     ];
 
     /// Whether this kind is reported only in a race.
-    #[doc(hidden)]
     pub const fn is_of_request(self) -> bool {
         matches!(self, Self::SendsRequest | Self::ReadsRequest | Self::Responds)
     }
@@ -195,24 +194,21 @@ impl<'a> StepCall<'a> {
 
 impl Life {
     /// Sets which calls are reported from here on.
-    pub fn tell_steps(&self, telling: Telling) {
+    pub fn report_steps(&self, telling: ReportedCalls) {
         self.observed.steps.level.set(telling);
     }
 
     /// Starts reporting requests and responses too.
-    #[doc(hidden)]
-    pub fn tell_requests(&self) {
+    pub fn report_requests(&self) {
         self.observed.steps.is_in_race.set(true);
     }
 
     /// Starts reporting which thread connects, listens, or writes an assertion.
-    #[doc(hidden)]
-    pub fn tell_actors(&self) {
+    pub fn report_actors(&self) {
         self.observed.steps.is_test.set(true);
     }
 
     /// Sets whether locks are fair for a while. Otherwise a thread that releases one may take it again before its rival wakes.
-    #[doc(hidden)]
     pub fn hand_over_locks(&self, is_on: bool) {
         self.observed.steps.handovers.set(if is_on { HANDOVERS } else { 0 });
     }
@@ -236,7 +232,7 @@ pub(crate) fn is_holding() -> bool {
 }
 
 pub(crate) fn is_on() -> bool {
-    life().observed.steps.level.get() != Telling::Nothing
+    life().observed.steps.level.get() != ReportedCalls::Nothing
 }
 
 pub(crate) fn is_in_race() -> bool {
@@ -284,7 +280,7 @@ pub(crate) unsafe fn before(number: usize, arguments: Arguments) -> Option<StepK
 #[inline(never)]
 pub(crate) unsafe fn after(kind: StepKind, number: usize, arguments: Arguments, result: isize) {
     // A wait may have begun long before steps were counted.
-    let is_counted = life().observed.steps.level.get() == Telling::Steps;
+    let is_counted = life().observed.steps.level.get() == ReportedCalls::Steps;
     if (kind == StepKind::Wake && !is_counted) || (kind == StepKind::Transfer && (result <= 0 || !is_counted)) {
         return;
     }

@@ -83,7 +83,7 @@ pub(crate) fn inherit() {
 /// # Safety
 /// The second argument is null or points to an aligned `sigaction` in the kernel's layout, whose handler can be called
 /// for the signal. The third is null or points to a writable one.
-pub unsafe fn action([signal, new, old, ..]: Arguments) -> isize {
+pub(crate) unsafe fn action([signal, new, old, ..]: Arguments) -> isize {
     let signal = signal as i32;
     if !(1..=64).contains(&signal) || (new != 0 && bit(signal) & UNBLOCKABLE != 0) {
         return failed(errno::EINVAL);

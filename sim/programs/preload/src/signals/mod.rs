@@ -10,7 +10,7 @@ mod waits;
 
 use self::actions::{Action, Effect, effect};
 pub(crate) use self::waits::with_mask;
-pub use self::waits::{pause, suspend, wait_for};
+pub(crate) use self::waits::{pause, suspend, wait_for};
 use crate::{
     abi::{self, errno},
     descriptors::kind::signalfd,

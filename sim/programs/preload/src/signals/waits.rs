@@ -11,7 +11,7 @@ use crate::{
 };
 
 /// `pause`
-pub fn pause(me: usize) -> isize {
+pub(crate) fn pause(me: usize) -> isize {
     threads::wait(me, Wait::Time, None);
     failed(errno::EINTR)
 }
@@ -42,7 +42,7 @@ pub(crate) unsafe fn with_mask(me: usize, mask: usize, mut wait: impl FnMut() ->
 ///
 /// # Safety
 /// `mask` points to a signal set.
-pub unsafe fn suspend(me: usize, [mask, ..]: Arguments) -> isize {
+pub(crate) unsafe fn suspend(me: usize, [mask, ..]: Arguments) -> isize {
     // SAFETY: the caller guarantees the set.
     unsafe { with_mask(me, mask, || pause(me)) }
 }
@@ -52,7 +52,7 @@ pub unsafe fn suspend(me: usize, [mask, ..]: Arguments) -> isize {
 /// # Safety
 /// `signals` points to a signal set. `info` is null or points to a writable `siginfo_t`, and `timeout` is null or points to
 /// an aligned `Timespec`.
-pub unsafe fn wait_for(me: usize, [signals, info, timeout, ..]: Arguments) -> isize {
+pub(crate) unsafe fn wait_for(me: usize, [signals, info, timeout, ..]: Arguments) -> isize {
     // SAFETY: the caller guarantees the set, and a `Timespec` or null; both are read at once.
     let (wanted, due_ns) = unsafe {
         let due_ns = (timeout as *const Timespec).as_ref().map(|time| time::after(time.ns()));

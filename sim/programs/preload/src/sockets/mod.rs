@@ -8,14 +8,11 @@ mod table;
 
 use core::sync::atomic::{AtomicU32, AtomicUsize, Ordering::Relaxed};
 
+pub use self::options::Tuning;
 pub(crate) use self::table::{SocketId, Sockets, flush};
 use self::{
     options::{Options, REUSES_ADDRESS, SHARES_PORT, V6_ONLY},
     table::{free_port, install, sockets},
-};
-pub use self::{
-    options::{Tuning, option, set_option},
-    table::socket,
 };
 use crate::{
     abi::{self, POLLIN, POLLOUT, errno, nr},
@@ -25,12 +22,18 @@ use crate::{
     linux,
     observed::steps::{self, StepKind},
     raw::{self, Arguments, WOULD_WAIT, failed},
-    shared_page::{CONNECTED, CONTROL_SOCKET_FD, Caller, FDS_MAX, LONG, SHORT, TUNED, Tell, Told, WANTS_PORT},
+    shared_page::{
+        CONNECTED, CONTROL_SOCKET_FD, Caller, ControlKind, ControlMessage, FDS_MAX, LONG, SHORT, TUNED, WANTS_PORT,
+    },
     signals, threads,
     threads::{Wait, Woken},
     time,
     turn_cell::TurnCell,
     waiting,
+};
+pub(crate) use {
+    self::options::{option, set_option},
+    self::table::socket,
 };
 
 /// The default size of a send buffer, as in Linux.
@@ -42,7 +45,7 @@ const BACKLOG_MAX: u32 = 4_096;
 /// The state of a socket.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(u32)]
-pub enum State {
+pub(crate) enum State {
     /// It is neither listening nor connected.
     Fresh = 0,
     /// It listens for connections.
@@ -54,7 +57,7 @@ pub enum State {
 }
 
 /// A socket of the simulated network.
-pub struct Socket {
+pub(crate) struct Socket {
     /// Its number in this incarnation of the host, from 1; 0 if it is no simulated socket.
     number: AtomicU32,
     state: AtomicU32,
@@ -75,14 +78,14 @@ pub struct Socket {
     /// The family of its peer's address.
     peer_family: AtomicU32,
     /// Its own address and port. Each is 0 until it has one.
-    pub own: [AtomicU32; 2],
+    pub(crate) own: [AtomicU32; 2],
     /// Address and port of the other side.
-    pub peer: [AtomicU32; 2],
+    pub(crate) peer: [AtomicU32; 2],
 }
 
 impl Socket {
     /// `AF_INET` or `AF_INET6`.
-    pub fn domain(&self) -> u32 {
+    pub(crate) fn domain(&self) -> u32 {
         self.domain.load(Relaxed)
     }
 
@@ -104,17 +107,17 @@ impl Socket {
     }
 
     /// Whether it is in this state.
-    pub fn is(&self, state: State) -> bool {
+    pub(crate) fn is(&self, state: State) -> bool {
         self.state.load(Relaxed) == state as u32
     }
 
     /// Sets its state.
-    pub fn set(&self, state: State) {
+    pub(crate) fn set(&self, state: State) {
         self.state.store(state as u32, Relaxed);
     }
 
     /// Whether it is for datagrams.
-    pub fn has_datagrams(&self) -> bool {
+    pub(crate) fn has_datagrams(&self) -> bool {
         self.kind.load(Relaxed) == abi::SOCK_DGRAM as u32
     }
 
@@ -123,12 +126,12 @@ impl Socket {
     }
 
     /// The family of its peer's address.
-    pub fn speaks(&self) -> u32 {
+    pub(crate) fn speaks(&self) -> u32 {
         self.peer_family.load(Relaxed)
     }
 
     /// Returns the address families by which it can be reached: `SHORT` (IPv4), `LONG` (IPv6), or both.
-    pub fn families(&self) -> u32 {
+    pub(crate) fn families(&self) -> u32 {
         match self.domain.load(Relaxed) as i32 {
             abi::AF_INET => SHORT,
             _ if self.has(V6_ONLY) => LONG,
@@ -137,7 +140,7 @@ impl Socket {
     }
 
     /// Gives the socket a free port unless it has one. Returns whether the port is new.
-    pub fn has_port(&self) -> bool {
+    pub(crate) fn has_port(&self) -> bool {
         let is_new = self.own[1].load(Relaxed) == 0;
         if is_new {
             self.own[1].store(free_port(), Relaxed);
@@ -146,7 +149,7 @@ impl Socket {
     }
 
     /// Sets the peer, and gives the socket an address and a port unless it has them. Returns whether the port is new.
-    pub fn has_peer(&self, Named { place, families }: Named) -> bool {
+    pub(crate) fn has_peer(&self, Named { place, families }: Named) -> bool {
         self.peer_family.store(families, Relaxed);
         if self.own[0].load(Relaxed) == 0 {
             self.own[0].store(if is_loopback(place[0]) { LOOPBACK } else { own_address() }, Relaxed);
@@ -162,7 +165,7 @@ fn fate(socket: &Socket) -> Option<&'static AtomicU32> {
 }
 
 /// Sends a message over the control socket. While that is full, the supervisor gets the turn.
-fn report(me: usize, notice: Told, passed_fd: Option<i32>) {
+fn report(me: usize, notice: ControlMessage, passed_fd: Option<i32>) {
     threads::mark_active();
     while raw::send_with(CONTROL_SOCKET_FD, notice.as_bytes(), passed_fd) == WOULD_WAIT {
         threads::let_supervisor_work(me);
@@ -170,9 +173,20 @@ fn report(me: usize, notice: Told, passed_fd: Option<i32>) {
 }
 
 /// Sends the supervisor a message about a socket.
-pub fn tell_of(me: usize, fd: i32, what: Tell, [address, port]: [u32; 2], local: [u32; 2], families: u32) {
+pub(crate) fn report_socket(
+    me: usize,
+    fd: i32,
+    what: ControlKind,
+    [address, port]: [u32; 2],
+    local: [u32; 2],
+    families: u32,
+) {
     let number = socket(fd).map_or(0, |socket| socket.number.load(Relaxed));
-    report(me, Told { what: what as u32, socket: number, fd: fd as u32, address, port, local, families }, None);
+    report(
+        me,
+        ControlMessage { what: what as u32, socket: number, fd: fd as u32, address, port, local, families },
+        None,
+    );
 }
 
 /// Tells the supervisor that the options which the network obeys have changed.
@@ -180,7 +194,7 @@ fn report_tuning(me: usize, fd: i32, socket: &Socket) {
     if socket.is(State::Connected) {
         set_send_buffer(fd, socket);
     }
-    report(me, Told { what: TUNED, socket: socket.number.load(Relaxed), ..Told::default() }, None);
+    report(me, ControlMessage { what: TUNED, socket: socket.number.load(Relaxed), ..ControlMessage::default() }, None);
 }
 
 /// Sets the size of the real socket's send buffer.
@@ -190,7 +204,7 @@ fn set_send_buffer(fd: i32, socket: &Socket) {
 }
 
 /// `socket`
-pub fn open(me: usize, arguments: Arguments) -> isize {
+pub(crate) fn open(me: usize, arguments: Arguments) -> isize {
     let (domain, kind) = (arguments[0] as i32, arguments[1] as i32);
     match (domain, kind & 0xff) {
         (abi::AF_UNIX, _) => {
@@ -213,8 +227,9 @@ pub fn open(me: usize, arguments: Arguments) -> isize {
             if let Some(fate) = fate(socket) {
                 fate.store(0, Relaxed);
             }
-            let what = if base_kind == abi::SOCK_STREAM { Tell::Socket } else { Tell::Datagrams };
-            let notice = Told { what: what as u32, socket: number, fd: fd as u32, ..Told::default() };
+            let what = if base_kind == abi::SOCK_STREAM { ControlKind::Socket } else { ControlKind::Datagrams };
+            let notice =
+                ControlMessage { what: what as u32, socket: number, fd: fd as u32, ..ControlMessage::default() };
             report(me, notice, Some(other_end));
             raw::close(other_end);
             fd as isize
@@ -232,7 +247,7 @@ fn own_address() -> u32 {
 ///
 /// # Safety
 /// The second argument points to as many readable bytes as the third says.
-pub unsafe fn bind(me: usize, arguments: Arguments) -> isize {
+pub(crate) unsafe fn bind(me: usize, arguments: Arguments) -> isize {
     let fd = arguments[0] as i32;
     let Some(socket) = socket(fd) else {
         // SAFETY: the kernel only reads the address, whose length the caller guarantees.
@@ -264,7 +279,11 @@ pub unsafe fn bind(me: usize, arguments: Arguments) -> isize {
 fn is_lingering(me: usize, socket: &Socket, port: u32) -> bool {
     let may_matter = linux::rules().has_quirks && !socket.has_datagrams() && !socket.has(REUSES_ADDRESS | SHARES_PORT);
     fate(socket).filter(|_| may_matter).is_some_and(|fate| {
-        report(me, Told { what: WANTS_PORT, socket: socket.number.load(Relaxed), port, ..Told::default() }, None);
+        report(
+            me,
+            ControlMessage { what: WANTS_PORT, socket: socket.number.load(Relaxed), port, ..ControlMessage::default() },
+            None,
+        );
         threads::let_supervisor_work(me);
         fate.swap(0, Relaxed) == errno::EADDRINUSE as u32
     })
@@ -295,7 +314,7 @@ fn is_own(address: u32) -> bool {
 ///
 /// # Safety
 /// Any arguments are safe: `listen` takes no pointer.
-pub unsafe fn listen(me: usize, arguments: Arguments) -> isize {
+pub(crate) unsafe fn listen(me: usize, arguments: Arguments) -> isize {
     let fd = arguments[0] as i32;
     let Some(socket) = socket(fd) else {
         // SAFETY: `listen` takes a file descriptor and a backlog, and no pointer.
@@ -325,7 +344,7 @@ pub unsafe fn listen(me: usize, arguments: Arguments) -> isize {
     socket.options.set(options);
     report_tuning(me, fd, socket);
     steps::report_actor(StepKind::Listens, own[1]);
-    tell_of(me, fd, Tell::Listen, own, [0; 2], socket.families());
+    report_socket(me, fd, ControlKind::Listen, own, [0; 2], socket.families());
     0
 }
 
@@ -366,8 +385,12 @@ fn renew(me: usize, fd: i32, socket: &Socket) -> Result<(), i32> {
     }
     socket.needs_new_pair.set(false);
     listing::record_inode(fd);
-    let notice =
-        Told { what: Tell::Socket as u32, socket: socket.number.load(Relaxed), fd: fd as u32, ..Told::default() };
+    let notice = ControlMessage {
+        what: ControlKind::Socket as u32,
+        socket: socket.number.load(Relaxed),
+        fd: fd as u32,
+        ..ControlMessage::default()
+    };
     report(me, notice, Some(other_end));
     raw::close(other_end);
     report_tuning(me, fd, socket);
@@ -378,7 +401,7 @@ fn renew(me: usize, fd: i32, socket: &Socket) -> Result<(), i32> {
 ///
 /// # Safety
 /// The second argument points to as many readable bytes as the third says.
-pub unsafe fn connect(me: usize, arguments: Arguments) -> isize {
+pub(crate) unsafe fn connect(me: usize, arguments: Arguments) -> isize {
     let fd = arguments[0] as i32;
     let Some(socket) = socket(fd) else {
         // SAFETY: the kernel only reads the address, whose length the caller guarantees.
@@ -416,7 +439,7 @@ pub unsafe fn connect(me: usize, arguments: Arguments) -> isize {
     while raw::send(fd, &[0; 2048]) > 0 {}
     let local = [socket.own[0].load(Relaxed), socket.own[1].load(Relaxed)];
     steps::report_actor(StepKind::Connects, local[1]);
-    tell_of(me, fd, Tell::Connect, peer.place, local, peer.families);
+    report_socket(me, fd, ControlKind::Connect, peer.place, local, peer.families);
     if waiting::blocks(fd) { await_connect(me, fd, socket) } else { failed(errno::EINPROGRESS) }
 }
 
@@ -450,7 +473,7 @@ fn await_connect(me: usize, fd: i32, socket: &Socket) -> isize {
 /// # Safety
 /// The second argument is null, or the third points to an aligned, writable `u32` and the second to that many writable
 /// bytes. Both stay valid while the call waits.
-pub unsafe fn accept(me: usize, arguments: Arguments, flags: i32) -> isize {
+pub(crate) unsafe fn accept(me: usize, arguments: Arguments, flags: i32) -> isize {
     let fd = arguments[0] as i32;
     let Some(listener) = socket(fd) else {
         if waiting::blocks(fd)
@@ -521,7 +544,7 @@ pub unsafe fn accept(me: usize, arguments: Arguments, flags: i32) -> isize {
 /// # Safety
 /// `number` is one of these two calls. The third argument points to an aligned, writable `u32`, and the second to that
 /// many writable bytes.
-pub unsafe fn name(number: usize, arguments: Arguments) -> isize {
+pub(crate) unsafe fn name(number: usize, arguments: Arguments) -> isize {
     let fd = arguments[0] as i32;
     let Some(socket) = socket(fd) else {
         // SAFETY: the caller guarantees the address and its length, which is what this needs.
@@ -539,7 +562,7 @@ pub unsafe fn name(number: usize, arguments: Arguments) -> isize {
 }
 
 /// Returns the deadline of a blocking call on this socket, from `SO_RCVTIMEO` or `SO_SNDTIMEO`.
-pub fn deadline(fd: i32, events: i16) -> Option<u64> {
+pub(crate) fn deadline(fd: i32, events: i16) -> Option<u64> {
     let options = socket(fd)?.options.get();
     match if events == POLLIN { options.receive_ns } else { options.send_ns } {
         0 => None,
@@ -562,7 +585,7 @@ pub(crate) fn unconnected(fd: i32, socket: &Socket, events: i16) -> Option<isize
 }
 
 /// Adjusts the result of a read or write: the end of a broken connection becomes its error.
-pub fn ended(fd: i32, result: isize, events: i16) -> isize {
+pub(crate) fn ended(fd: i32, result: isize, events: i16) -> isize {
     let Some(socket) = socket(fd) else { return result };
     if let Some(error) = unconnected(fd, socket, events) {
         return error;
@@ -590,7 +613,7 @@ static SENT: AtomicUsize = AtomicUsize::new(0);
 
 /// Counts a send with this result. After many bytes the program may wait for buffer space, so this sets `is_full`, and
 /// the supervisor then tells it when there is space again.
-pub fn sent(result: isize) {
+pub(crate) fn sent(result: isize) {
     const PART_BYTES: usize = 1_024;
     let new = result.max(0) as usize + PART_BYTES;
     let all = SENT.fetch_add(new, Relaxed) + new;

@@ -131,7 +131,7 @@ fn number_index(level: i32, option: i32) -> Option<usize> {
 ///
 /// # Safety
 /// The fourth argument, the value, points to as many readable bytes as the fifth says.
-pub unsafe fn set_option(arguments @ [fd, level, option, value, length, _]: Arguments) -> isize {
+pub(crate) unsafe fn set_option(arguments @ [fd, level, option, value, length, _]: Arguments) -> isize {
     let Some(socket) = socket(fd as i32) else {
         // SAFETY: the kernel gets the call unchanged, with the bytes that the caller guarantees.
         return unsafe { raw::call(nr::SETSOCKOPT, arguments) };
@@ -202,7 +202,7 @@ fn report_unsupported(level: i32, option: i32) {
 ///
 /// # Safety
 /// The fifth argument points to an aligned, writable `u32`, and the fourth to that many writable bytes.
-pub unsafe fn option(arguments @ [fd, level, option, value, length, _]: Arguments) -> isize {
+pub(crate) unsafe fn option(arguments @ [fd, level, option, value, length, _]: Arguments) -> isize {
     let Some(socket) = socket(fd as i32) else {
         // SAFETY: the caller guarantees the buffer and its length.
         return unsafe { crate::files::local::option(arguments) };

@@ -2,13 +2,13 @@
 
 use core::sync::atomic::Ordering::Relaxed;
 
-use super::{Socket, State, Tuning, tell_of};
+use super::{Socket, State, Tuning, report_socket};
 use crate::{
     abi::errno,
     descriptors::{self, Kind},
     life::{Life, life},
     raw,
-    shared_page::{ABORTS, FDS_MAX, Tell},
+    shared_page::{ABORTS, ControlKind, FDS_MAX},
     threads,
     turn_cell::TurnCell,
 };
@@ -42,7 +42,7 @@ impl SocketId {
 }
 
 /// The socket with this file descriptor, if it is one of the simulated network.
-pub fn socket(fd: i32) -> Option<&'static Socket> {
+pub(crate) fn socket(fd: i32) -> Option<&'static Socket> {
     if let Some(Kind::Socket(socket)) = descriptors::kind_of(fd) { Some(socket.get()) } else { None }
 }
 
@@ -103,8 +103,8 @@ pub(crate) fn flush(fd: i32, socket: &Socket, is_last: bool) {
     }
     // The supervisor sees by itself when a connection is closed.
     if is_last && (socket.has_datagrams() || !socket.is(State::Connected)) {
-        tell_of(me, fd, Tell::Close, [0; 2], [0; 2], 0);
+        report_socket(me, fd, ControlKind::Close, [0; 2], [0; 2], 0);
     } else if is_last && socket.options.get().aborts() {
-        tell_of(me, fd, Tell::Close, [0, ABORTS], [0; 2], 0);
+        report_socket(me, fd, ControlKind::Close, [0, ABORTS], [0; 2], 0);
     }
 }

@@ -10,7 +10,7 @@ pub(crate) mod turns;
 
 use core::{ptr::NonNull, sync::atomic::Ordering::Relaxed};
 
-pub use self::turns::{requeue, wait, wake, yields};
+pub(crate) use self::turns::{requeue, wait, wake, yields};
 use crate::{
     abi::PollFd,
     life::{self, life, news, own},
@@ -68,7 +68,7 @@ enum Cause {
 
 /// Why a thread's wait has ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Woken {
+pub(crate) enum Woken {
     /// What it waited for may have happened.
     There,
     /// Its time is up.
@@ -82,15 +82,13 @@ pub enum Woken {
 
 /// What to wait for.
 #[derive(Debug)]
-pub enum Wait<'a> {
+pub(crate) enum Wait<'a> {
     /// A wake of a futex. The fields are its address, the bits to match, and whether it is a lock.
     Futex(usize, u32, bool),
     /// One of these file descriptors becoming ready.
     Files(&'a mut [PollFd]),
     /// Anything being written or arriving.
     Anything,
-    /// The end of this thread.
-    End(usize),
     /// Only the deadline.
     Time,
 }
@@ -214,12 +212,12 @@ pub(crate) fn rank(page: &SharedPage, stored: &TurnCell<u64>, number: i32, turns
 }
 
 /// The shared page, if this process is simulated.
-pub fn shared_page() -> Option<&'static SharedPage> {
+pub(crate) fn shared_page() -> Option<&'static SharedPage> {
     life::current().map(|life| &life.page)
 }
 
 /// Returns the index of the running thread, or `None` if this process is not simulated.
-pub fn me() -> Option<usize> {
+pub(crate) fn me() -> Option<usize> {
     life::current().map(|_| RUNNING.get())
 }
 
@@ -240,12 +238,12 @@ pub(crate) fn all() -> impl Iterator<Item = &'static Thread> + Clone {
 }
 
 /// Returns a thread's simulated id. Threads and processes of a host are numbered together, from 1.
-pub fn number(me: usize) -> u64 {
+pub(crate) fn number(me: usize) -> u64 {
     THREADS[me].number.get() as u64
 }
 
 /// Returns the index of the thread with this simulated id.
-pub fn known_as(number: u64) -> Option<usize> {
+pub(crate) fn known_as(number: u64) -> Option<usize> {
     THREADS[..USED.get()].iter().position(|thread| thread.number.get() as u64 == number && !thread.is(State::Free))
 }
 
@@ -258,7 +256,7 @@ pub(crate) fn mark_active() {
 }
 
 /// Records that something was written or closed, so that threads which wait for descriptors poll them again.
-pub fn touch() {
+pub(crate) fn touch() {
     TOUCHED.set(true);
 }
 
@@ -270,13 +268,13 @@ pub(crate) fn touch_all() {
 }
 
 /// The run's time.
-pub fn now_ns() -> u64 {
+pub(crate) fn now_ns() -> u64 {
     life().page.now_ns.load(Relaxed)
 }
 
 /// Returns the run's time for a program's reading of a clock. If a thread reads it in a loop, time passes, and the faster
 /// the longer the loop lasts.
-pub fn clock_ns(me: usize) -> u64 {
+pub(crate) fn clock_ns(me: usize) -> u64 {
     static PAUSE_NS: TurnCell<u64> = TurnCell::new(1_000);
     let reads = &life().page.clock_reads;
     let count = reads.load(Relaxed);
@@ -295,7 +293,7 @@ pub fn clock_ns(me: usize) -> u64 {
 }
 
 /// Gives the turn to the supervisor, although threads may be able to run.
-pub fn let_supervisor_work(me: usize) {
+pub(crate) fn let_supervisor_work(me: usize) {
     turns::delay(me, 0);
 }
 
@@ -308,6 +306,6 @@ pub const fn mix(number: u64) -> u64 {
 }
 
 /// Returns a pseudo-random number that depends only on the arguments.
-pub const fn draw(seed: u64, one: u64, other: u64) -> u64 {
+pub(crate) const fn draw(seed: u64, one: u64, other: u64) -> u64 {
     mix(mix(mix(seed) ^ one) ^ other)
 }

@@ -22,12 +22,12 @@ const YIELD_NS_MAX: u64 = 1_000_000;
 const YIELDS_MAX: u32 = 64;
 
 /// Blocks the thread until `what` may have happened, the deadline has passed, or a signal has to be handled.
-pub fn wait(me: usize, what: Wait<'_>, due_ns: Option<u64>) -> Woken {
+pub(crate) fn wait(me: usize, what: Wait<'_>, due_ns: Option<u64>) -> Woken {
     let is_for_input = due_ns.is_none() && matches!(&what, Wait::Files([only]) if only.fd == 0);
     let state = match what {
         Wait::Futex(word, bits, is_lock) => State::Futex { word, bits, is_lock, is_shared: false },
         Wait::Files(fds) => State::Files(Some(PollArray(fds.into()))),
-        Wait::Anything | Wait::End(_) => State::Files(None),
+        Wait::Anything => State::Files(None),
         Wait::Time => State::Sleeps,
     };
     attended::mark_reader(is_for_input, || wait_in(me, state, due_ns))
@@ -168,7 +168,7 @@ fn ready_all(applies: impl Fn(State) -> bool) {
 }
 
 /// Lets other threads run first. If none can, a little time passes.
-pub fn yields(me: usize) {
+pub(crate) fn yields(me: usize) {
     let thread = &THREADS[me];
     poll_waiters();
     let count = thread.yields.change(|count| count.saturating_add(1));
@@ -182,7 +182,7 @@ pub fn yields(me: usize) {
 }
 
 /// Wakes up to `count` threads that wait on this futex with one of these bits. Returns their number.
-pub fn wake(word: usize, bits: u32, count: usize) -> usize {
+pub(crate) fn wake(word: usize, bits: u32, count: usize) -> usize {
     let waits = |thread: &&Thread| matches!(thread.state.get(), State::Futex { word: its, bits: wanted, .. } if its == word && wanted & bits != 0);
     let woken = all().filter(waits).take(count).map(|thread| thread.make_ready(Cause::Word));
     woken.fold(0, |count, ()| count + 1)
@@ -205,7 +205,7 @@ pub(crate) fn wake_elsewhere(word: usize) -> usize {
 }
 
 /// Moves up to `count` waiters from one futex to another. Returns their number.
-pub fn requeue(from: usize, to: usize, count: usize) -> usize {
+pub(crate) fn requeue(from: usize, to: usize, count: usize) -> usize {
     let moved = |thread: &Thread| match thread.state.get() {
         State::Futex { word, bits, is_lock, is_shared } if word == from => {
             thread.state.set(State::Futex { word: to, bits, is_lock, is_shared });

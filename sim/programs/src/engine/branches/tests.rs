@@ -4,8 +4,9 @@ use std::time::Duration;
 
 use dacapo_core::ServiceName;
 use dacapo_harness::{
-    Family, Fault, Harm, RunOptions, Trigger, cast,
-    plan::{Piece, Trial, TrialRequest},
+    Family, Fault, Harm, RunOptions, Trigger,
+    basics::cast,
+    plans::plan::{Piece, Trial, TrialRequest},
 };
 
 use super::*;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use dacapo_harness::plan::Step;
+use dacapo_harness::plans::plan::Step;
 use dacapo_preload::observed::steps::{StepCall, StepKind};
 
 use super::{

@@ -8,7 +8,7 @@ use std::{
 };
 
 use dacapo_core::{NodeName, ServiceName, digest::digest_of};
-use dacapo_harness::plan::Step;
+use dacapo_harness::plans::plan::Step;
 use dacapo_picture::words::grouped;
 
 use crate::{

@@ -8,7 +8,7 @@ use std::{
     rc::Rc,
 };
 
-use dacapo_harness::plan::Step;
+use dacapo_harness::plans::plan::Step;
 use dacapo_preload::observed::steps::{StepCall, StepKind};
 
 use super::journal::{Entry, Journal, Target};

@@ -14,4 +14,4 @@ mod postgres;
 pub(super) mod redis;
 pub(crate) mod web;
 
-pub(crate) use dacapo_harness::secrets;
+pub(crate) use dacapo_harness::plans::secrets;

@@ -263,7 +263,10 @@ fn row(mut body: &[u8], columns: &[Column], is_binary: bool) -> Option<Vec<Optio
 fn parameters(body: &mut &[u8], count: usize, types: &mut Vec<u32>, has_names: bool) -> Option<Vec<Option<String>>> {
     let nulls = body.split_off(..count.div_ceil(8))?;
     if count > 0 && number(body, 1)? == 1 {
-        let one = |_| Some(number(body, 2)? as u32).filter(|_| !has_names || bytes(body).is_some());
+        let one = |_| {
+            let kind = number(body, 2)? as u32;
+            (!has_names || bytes(body).is_some()).then_some(kind)
+        };
         *types = (0..count).map(one).collect::<Option<_>>()?;
     }
     values(body, nulls, types.iter().copied().enumerate())

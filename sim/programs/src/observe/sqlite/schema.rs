@@ -146,7 +146,7 @@ fn is_virtual(column: &[Term]) -> bool {
 /// What the `nth` column of a foreign key refers to.
 fn reference(terms: &[Term], nth: usize) -> Option<Role> {
     let (table, rest) = after(terms, "references")?.split_first()?;
-    let columns = rest.first().map(Term::names).unwrap_or_default();
+    let columns = rest.first().map_or_default(Term::names);
     let column = columns.get(nth).copied().unwrap_or_default().to_owned();
     Some(Role::Reference { table: table.text().to_lowercase(), column })
 }

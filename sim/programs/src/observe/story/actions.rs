@@ -195,7 +195,7 @@ pub(super) fn for_transaction(path: &str, end: Operation, changes: &[Change]) ->
             (_, Some(rowid)) => format!("updates {table} row {rowid}: {cells}"),
             (_, None) => format!("changes {table}"),
         });
-        content.extend([table, " ", &rowid.map(|id| id.to_string()).unwrap_or_default(), " ", cells, " "]);
+        content.extend([table, " ", &rowid.map_or_default(|id| id.to_string()), " ", cells, " "]);
     }
     items.extend((changes.len() > CHANGES_MAX).then(|| format!("and {} more", changes.len() - CHANGES_MAX)));
     let (verb, lasting) = if end == Operation::Commit { ("commits to", changes) } else { ("rolls back", &[][..]) };

@@ -73,7 +73,7 @@ impl Announcements {
         // A main thread has the number of its process, so no other thread finds anything.
         let mut own = self.0.iter().filter(|open| (open.host, open.process) == (thread.host, thread.number));
         let call = own.rfind(|open| open.subject == Subject::Blocking);
-        call.map(|open| open.frames.iter().map(AnnouncedFrame::to_frame).collect()).unwrap_or_default()
+        call.map_or_default(|open| open.frames.iter().map(AnnouncedFrame::to_frame).collect())
     }
 
     /// Returns the stack for an action that happens now. The action must not be masked yet.

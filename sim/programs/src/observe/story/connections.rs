@@ -229,7 +229,7 @@ impl Observer {
         let content = format!("{peer} {}", error.unwrap_or_default());
         let mut action = self.on(connection, way, actions::build(Kind::Close, text, &content));
         action.is_error = error.is_some();
-        self.add(thread, connection.session.calls.front().map(|(call, _)| call.tie).unwrap_or_default(), action);
+        self.add(thread, connection.session.calls.front().map_or_default(|(call, _)| call.tie), action);
         self.ties.on_close(thread.host, connection.id);
     }
 

@@ -35,9 +35,9 @@ use dacapo_core::{
     NodeName, Timestamp,
     trace::{InProgram, What, history::EntryType},
 };
-use dacapo_harness::{Plan, cast};
+use dacapo_harness::{Plan, basics::cast};
 use dacapo_picture::{
-    detail::{Action, Detail, Effect, Kind, meaning::Frame, tells_of_error},
+    detail::{Action, Detail, Effect, Kind, meaning::Frame, reports_error},
     words::{grouped, shortened},
 };
 use dacapo_preload::observed::{Call, Verb};
@@ -125,7 +125,7 @@ impl Observer {
             services: hosts.iter().map(peer).collect(),
             capture: Capture::new(plan.details.epoch_us()),
             bus: hosts.iter().position(|host| host.is_bus),
-            secrets: plan.trial().map(|trial| trial.secrets.clone()).unwrap_or_default(),
+            secrets: plan.trial().map_or_default(|trial| trial.secrets.clone()),
             racer: plan.trial().map(|_| hosts.len()),
             ..Self::default()
         };
@@ -163,7 +163,7 @@ impl Observer {
                 let mut action = actions::build(Kind::Log, text.clone(), text);
                 let is_exception = !text.starts_with(' ') && self.in_traceback.remove(&host);
                 self.in_traceback.extend(text.contains("Traceback (most recent call last)").then_some(host));
-                action.is_error = is_exception || tells_of_error(text);
+                action.is_error = is_exception || reports_error(text);
                 let tie = self.ties.tie_for(thread, &action);
                 let is_notable_error = action.is_error && self.has_begun && !self.is_provider(host);
                 if tie.request.is_some() || is_notable_error {
@@ -352,7 +352,7 @@ impl Observer {
         }
         for ((call, peer), (count, since_us)) in alike {
             let who = if count == 1 { "1 thread".to_owned() } else { format!("{count} threads") };
-            let whom = peer.map(|peer| format!(" for {}", self.name(peer))).unwrap_or_default();
+            let whom = peer.map_or_default(|peer| format!(" for {}", self.name(peer)));
             let text = format!("{who} in {call}{whom} since {}", Timestamp(since_us));
             self.add(Thread::any(host), Tie::default(), Action::new(Kind::Wait, text));
         }

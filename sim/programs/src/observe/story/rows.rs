@@ -127,7 +127,7 @@ impl SeenPages {
 
     /// Returns the rows on a page. Of a long row, only the values on this page are included.
     fn rows(&self, number: u32, page: &[u8]) -> impl Iterator<Item = (i64, Vec<Option<String>>)> {
-        let cells = Page::of(number, &page[..self.usable_bytes(page.len())]).map(Page::cells).unwrap_or_default();
+        let cells = Page::of(number, &page[..self.usable_bytes(page.len())]).map_or_default(Page::cells);
         let text = |field| match field {
             Field::Null => None,
             Field::Integer(number) => Some(number.to_string()),

@@ -3,7 +3,7 @@
 use std::io;
 
 use dacapo_core::{ServiceName, bus::Admin};
-use dacapo_harness::engine::{
+use dacapo_harness::runs::engine::{
     forgettings::{self, Persons},
     pauses,
 };

@@ -10,10 +10,7 @@ use dacapo_core::{
     trace::{Frame, What},
     wire::FromBus,
 };
-use dacapo_harness::{
-    Family,
-    engine::{deadlines::Hold, phases::simulator},
-};
+use dacapo_harness::{Family, basics::cast::simulator::simulator, runs::engine::deadlines::Hold};
 
 use super::Peer;
 use crate::{

@@ -7,7 +7,7 @@
 use std::collections::BTreeSet;
 
 use dacapo_core::finding::TrialKind;
-use dacapo_harness::plan::Trial;
+use dacapo_harness::plans::plan::Trial;
 use serde_json::Value;
 
 use crate::{

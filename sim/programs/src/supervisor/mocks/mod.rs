@@ -1,4 +1,4 @@
-//! A proxy between each mock and its callers, which injects the faults that [`dacapo_harness::outside`] chooses.
+//! A proxy between each mock and its callers, which injects the faults that [`dacapo_harness::runs::outside`] chooses.
 //!
 //! * It accepts the connections to a mock, and calls the mock over connections of its own. So callers need no code for this,
 //!   and a slow response does not delay others.
@@ -25,9 +25,8 @@ use dacapo_core::{
     Event, Key, Position, ServiceName, Timestamp, Version, call::CallRequest, trace::Frame, wire::FromBus,
 };
 use dacapo_harness::{
-    outside::{AttemptId, CallFaults, Decision, Fate, KeyMemory, Provider, Request, Sender, show_key_header},
-    plan::Plan,
-    simulation::planned::is_planned,
+    plans::plan::{Plan, planned::is_planned},
+    runs::outside::{AttemptId, CallFaults, Decision, Fate, KeyMemory, Provider, Request, Sender, show_key_header},
 };
 
 use self::calls::{Call, Calls};

@@ -12,8 +12,8 @@ use dacapo_core::{
     trace::What,
 };
 use dacapo_harness::{
-    cast,
-    outside::{Fate, Returned},
+    basics::cast,
+    runs::outside::{Fate, Returned},
 };
 use dacapo_service::outside::{BODY_BYTES_MAX, MockResponse, Reply};
 use serde::de::IgnoredAny;

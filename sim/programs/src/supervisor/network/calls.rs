@@ -2,10 +2,10 @@
 
 use std::{io, os::fd::OwnedFd};
 
-use dacapo_harness::engine::faults::LinkState;
+use dacapo_harness::runs::engine::faults::LinkState;
 use dacapo_preload::{
     abi::errno,
-    shared_page::{CONNECTED, Caller, Told},
+    shared_page::{CONNECTED, Caller, ControlMessage},
     sockets::Tuning,
 };
 use rustix::net::{RecvFlags, recv};
@@ -55,7 +55,7 @@ pub(super) struct Call {
     /// The calling host. For the customers' shared process, this is the customer on whose behalf it calls.
     from: Host,
     to: Option<Host>,
-    notice: Told,
+    notice: ControlMessage,
     identity: u64,
     began_ns: u64,
     tries: u32,
@@ -68,7 +68,7 @@ impl End {
 }
 
 impl Network {
-    pub(super) fn add_listener(&mut self, socket: Socket, notice: Told) {
+    pub(super) fn add_listener(&mut self, socket: Socket, notice: ControlMessage) {
         let listeners = self.listeners.entry((socket.0, notice.port)).or_default();
         listeners.retain(|listener| listener.socket != socket);
         listeners.push(Listener { socket, address: notice.address, families: notice.families });
@@ -89,7 +89,7 @@ impl Network {
         }
     }
 
-    pub(super) fn start_call(&mut self, socket: Socket, mut notice: Told, world: &World<'_>) {
+    pub(super) fn start_call(&mut self, socket: Socket, mut notice: ControlMessage, world: &World<'_>) {
         let to = self.route(socket.0, &mut notice, world);
         if to.is_none() {
             self.news.push(News::Outside { from: socket.0, address: notice.address, port: notice.port });
@@ -130,7 +130,7 @@ impl Network {
         let is_at_once = world.are_together(from, to) && world.has_quirks;
         let back_ns = world.now_ns + if is_at_once { 0 } else { world.latency_ns(to, from, identity, 1) };
         let (port, has_tls) = self.public_port(to, &call.notice, world).unwrap_or((call.notice.port, false));
-        let routed = Call { notice: Told { port, ..call.notice }, ..call };
+        let routed = Call { notice: ControlMessage { port, ..call.notice }, ..call };
         let Some(listener) = self.listener(to, &routed).filter(|_| refuses.is_none()) else {
             self.news.push(News::Seen(Observation::Refused { socket, hosts: [from, to], port: call.notice.port }));
             return self.schedule(back_ns, fails(errno::ECONNREFUSED));
@@ -180,7 +180,7 @@ impl Network {
         back_ns: u64,
         world: &World<'_>,
     ) -> io::Result<u64> {
-        let (to, Told { address, port, local: [_, own_port], families, .. }) = (socket.0, call.notice);
+        let (to, ControlMessage { address, port, local: [_, own_port], families, .. }) = (socket.0, call.notice);
         let is_intercepted = call.from != to && self.mock_port(to, world) == Some(port);
         let listener = self.sockets.get_mut(&socket).ok_or(io::ErrorKind::NotFound)?;
         let accepted = world.life(to).filter(|_| world.has_quirks).and_then(|life| life.accepted(socket.1));

@@ -2,11 +2,11 @@
 
 use std::{collections::BTreeMap, os::fd::OwnedFd, sync::atomic::Ordering::Relaxed};
 
-use dacapo_harness::engine::faults::LinkState;
+use dacapo_harness::runs::engine::faults::LinkState;
 use dacapo_preload::{
     abi::errno,
     names,
-    shared_page::{SHORT, Stamp, Told},
+    shared_page::{ControlMessage, SHORT, Stamp},
 };
 use rustix::net::{RecvFlags, SendFlags, recv, send};
 
@@ -55,7 +55,7 @@ impl Datagrams {
     }
 
     /// Binds a socket, which receives from now on.
-    pub(super) fn bind(&mut self, socket: Socket, notice: Told) {
+    pub(super) fn bind(&mut self, socket: Socket, notice: ControlMessage) {
         if let Some(receiver) = self.sockets.get_mut(&socket) {
             receiver.binding = Some(([notice.address, notice.port], notice.local, notice.families));
         }

@@ -36,7 +36,7 @@ use std::{
 };
 
 use dacapo_preload::{
-    shared_page::{ABORTS, SHORT, TUNED, Tell, Told, WANTS_PORT},
+    shared_page::{ABORTS, ControlKind, ControlMessage, SHORT, TUNED, WANTS_PORT},
     sockets::Tuning,
 };
 use rustix::event::epoll;
@@ -251,17 +251,17 @@ impl Network {
     }
 
     /// Handles a process's notice about a socket. `fd` is the supervisor's half of that socket, if the notice carries it.
-    pub(super) fn handle_notice(&mut self, host: Host, notice: Told, fd: Option<OwnedFd>, world: &World<'_>) {
+    pub(super) fn handle_notice(&mut self, host: Host, notice: ControlMessage, fd: Option<OwnedFd>, world: &World<'_>) {
         let socket = (host, notice.socket);
-        match (Tell::of(notice.what), fd) {
-            (Some(Tell::Socket), Some(fd)) => drop(self.sockets.insert(socket, UnconnectedSocket::new(fd))),
-            (Some(Tell::Listen), _) => self.add_listener(socket, notice),
-            (Some(Tell::Connect), _) => self.start_call(socket, notice, world),
+        match (ControlKind::of(notice.what), fd) {
+            (Some(ControlKind::Socket), Some(fd)) => drop(self.sockets.insert(socket, UnconnectedSocket::new(fd))),
+            (Some(ControlKind::Listen), _) => self.add_listener(socket, notice),
+            (Some(ControlKind::Connect), _) => self.start_call(socket, notice, world),
             // In a notice of a close, the field of the port says whether the socket is closed without lingering.
-            (Some(Tell::Close), _) if notice.port == ABORTS => self.mark_aborted(socket),
-            (Some(Tell::Close), _) => self.close_unconnected(socket, world),
-            (Some(Tell::Datagrams), Some(fd)) => self.datagrams.add_socket(socket, fd),
-            (Some(Tell::Bind), _) => self.datagrams.bind(socket, notice),
+            (Some(ControlKind::Close), _) if notice.port == ABORTS => self.mark_aborted(socket),
+            (Some(ControlKind::Close), _) => self.close_unconnected(socket, world),
+            (Some(ControlKind::Datagrams), Some(fd)) => self.datagrams.add_socket(socket, fd),
+            (Some(ControlKind::Bind), _) => self.datagrams.bind(socket, notice),
             (None, _) if notice.what == TUNED => self.update_tuning(socket, world),
             (None, _) if notice.what == WANTS_PORT => self.check_bind(socket, notice.port, world),
             _ => {}

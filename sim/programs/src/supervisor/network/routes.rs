@@ -1,6 +1,6 @@
 //! Decides where a `connect` leads: to a neighbour in a shared network, to a published port, or to the port of a mock.
 
-use dacapo_preload::shared_page::{SHORT, Told};
+use dacapo_preload::shared_page::{ControlMessage, SHORT};
 
 use super::{Host, Network, World, is_loopback};
 use crate::{
@@ -13,7 +13,7 @@ const PUBLIC_PORTS: [(u32, bool); 5] = [(25, false), (80, false), (443, true), (
 
 impl Network {
     /// The host that is called, if one has the address. Rewrites `notice` to what that host sees.
-    pub(super) fn route(&self, caller: Host, notice: &mut Told, world: &World<'_>) -> Option<Host> {
+    pub(super) fn route(&self, caller: Host, notice: &mut ControlMessage, world: &World<'_>) -> Option<Host> {
         let to = if is_loopback(notice.address) {
             // A caller in the machine's own network also finds the ports that others publish at `localhost`.
             let is_of_machine =
@@ -60,7 +60,7 @@ impl Network {
 
     /// Redirects a call to a mock from a port on which the mock does not listen.
     /// Returns the mock's real port, and whether the caller speaks TLS.
-    pub(super) fn public_port(&self, host: Host, notice: &Told, world: &World<'_>) -> Option<(u32, bool)> {
+    pub(super) fn public_port(&self, host: Host, notice: &ControlMessage, world: &World<'_>) -> Option<(u32, bool)> {
         // A call without TLS is redirected from any port.
         if let Some(own) = self.mock_port(host, world)
             && !is_loopback(notice.address)

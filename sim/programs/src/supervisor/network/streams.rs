@@ -5,7 +5,7 @@ mod steering;
 
 use std::collections::VecDeque;
 
-use dacapo_harness::engine::faults::LinkState;
+use dacapo_harness::runs::engine::faults::LinkState;
 use rustix::{
     event::epoll,
     io::Errno,
@@ -274,7 +274,7 @@ impl Network {
             let of = bytes.len();
             if let Some((id, first, gap_ns)) = connection.split(side, of, world) {
                 rest = Some((bytes.split_off(first), gap_ns));
-                let is_recorded = world.linux.is_some_and(dacapo_harness::plan::Linux::is_recorded);
+                let is_recorded = world.linux.is_some_and(dacapo_harness::plans::plan::Linux::is_recorded);
                 piece = is_recorded.then_some(News::Piece { id, from, to, bytes: first, of });
             }
             connection.flows[side].in_flight_bytes += of;

@@ -32,6 +32,7 @@ impl Tls {
     /// A caller that sends no server name gets a certificate for `names`.
     pub(super) fn new(names: &[String]) -> Result<Self, Error> {
         let kx_groups = GROUPS.iter().map(|group| group as &dyn SupportedKxGroup).collect();
+        #[expect(deprecated, reason = "a simulation needs handshakes that repeat, and none that are secure")]
         let provider =
             CryptoProvider { kx_groups, secure_random: &Constant, ..rustls::crypto::ring::default_provider() };
         let mut config = ServerConfig::builder_with_provider(provider.into())

@@ -5,11 +5,11 @@ use std::sync::atomic::Ordering::Relaxed;
 use dacapo_core::NodeName;
 use dacapo_harness::{
     Settings,
-    engine::{
+    plans::plan::Linux,
+    runs::engine::{
         chance::Chance,
         faults::{FaultTable, LinkState},
     },
-    plan::Linux,
 };
 use dacapo_preload::{life::Life, shared_page::FDS_MAX};
 

@@ -13,7 +13,7 @@ use std::{
     path::Path,
 };
 
-use dacapo_harness::plan::TableRows;
+use dacapo_harness::plans::plan::TableRows;
 use dacapo_picture::words::grouped;
 use dacapo_preload::observed::steps::{StepCall, StepKind};
 use serde::Deserialize;
@@ -128,7 +128,7 @@ impl Dumper {
 
     fn mark_used(&mut self, peer: Peer, actor: Actor) {
         let index = self.used.iter().rposition(|(other, _)| *other == peer);
-        let mut actors = index.map(|index| self.used.remove(index).1).unwrap_or_default();
+        let mut actors = index.map_or_default(|index| self.used.remove(index).1);
         actors.insert(actor);
         self.used.push((peer, actors));
     }

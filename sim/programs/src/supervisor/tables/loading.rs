@@ -5,7 +5,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use dacapo_harness::plan::TableRows;
+use dacapo_harness::plans::plan::TableRows;
 use dacapo_preload::message::Message;
 
 use super::{SqliteFile, shown_name};

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use dacapo_core::digest::digest_of;
-use dacapo_harness::plan::TableRows;
+use dacapo_harness::plans::plan::TableRows;
 
 use super::{DatabaseDump, DatabaseName, TableName, name_of};
 

@@ -33,7 +33,7 @@ pub(crate) mod sqlite {
 
 use std::{borrow::Cow, collections::BTreeSet};
 
-use dacapo_harness::plan::TableRows;
+use dacapo_harness::plans::plan::TableRows;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 

@@ -46,7 +46,7 @@ fn fit(source: &Source<'_>, target: &Target) -> Option<(usize, bool)> {
 
 #[cfg(test)]
 mod tests {
-    use dacapo_harness::plan::TableRows;
+    use dacapo_harness::plans::plan::TableRows;
     use serde_json::json;
 
     use super::*;
@@ -67,7 +67,7 @@ mod tests {
         let (sources, targets) =
             (Source::all(&Vec::from_iter(&tables)), targets.iter().map(target).collect::<Vec<_>>());
         let all = Vec::from_iter(&targets);
-        all.iter().map(|it| by_tables(it, &all, &sources).map(|it| it.name.name.clone()).unwrap_or_default()).collect()
+        all.iter().map(|it| by_tables(it, &all, &sources).map_or_default(|it| it.name.name.clone())).collect()
     }
 
     #[test]

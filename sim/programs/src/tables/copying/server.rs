@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use dacapo_harness::plan::TableRows;
+use dacapo_harness::plans::plan::TableRows;
 use serde_json::Value;
 
 use super::{

@@ -3,7 +3,7 @@
 
 use std::{collections::BTreeSet, path::Path};
 
-use dacapo_harness::plan::TableRows;
+use dacapo_harness::plans::plan::TableRows;
 use rusqlite::{Connection, Params, config::DbConfig, params_from_iter, types::Value};
 
 use super::{Cell, SQLITE, Source, quoted};

@@ -104,7 +104,7 @@ impl Dialect for MySql {
 fn integer_key(stream: &mut Stream<'_>, table: &str) -> Result<Option<innodb::Key>, Failure> {
     let keys = wire::query(stream, &format!("show keys from {table} where key_name = 'PRIMARY'"))?;
     // The fifth and sixth columns are `Column_name` and `Collation`, in which `A` means ascending.
-    let [_, _, _, _, column, order] = keys.first().map(texts).unwrap_or_default();
+    let [_, _, _, _, column, order] = keys.first().map_or_default(texts);
     for [name, type_name] in wire::query(stream, &format!("show columns from {table}"))?.iter().map(texts) {
         if name == column
             && order == "A"

@@ -8,7 +8,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use dacapo_harness::plan::TableRows;
+use dacapo_harness::plans::plan::TableRows;
 use serde_json::{Value, json};
 
 use super::{Address, Content, Key, Session, wire::encoded};

@@ -18,7 +18,7 @@ use crate::tables::{
 
 /// The tables of a database. Empty if the file is damaged.
 pub(crate) fn table_names(files: &dyn Files, path: &Path) -> BTreeSet<TableName> {
-    let objects = open(files, path).map(|(_, objects)| objects).unwrap_or_default();
+    let objects = open(files, path).map_or_default(|(_, objects)| objects);
     objects.into_iter().filter(Object::has_rows).map(|table| (String::new(), table.name)).collect()
 }
 

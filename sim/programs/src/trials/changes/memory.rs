@@ -61,7 +61,7 @@ impl Memory {
         today: BTreeMap<String, Signature>,
         faults: &[String],
     ) -> Self {
-        let changes = earlier.as_ref().map(|earlier| earlier.changes(&today)).unwrap_or_default();
+        let changes = earlier.as_ref().map_or_default(|earlier| earlier.changes(&today));
         let (mut absent, mut routes) = (earlier.unwrap_or_default().routes, BTreeMap::new());
         for (name, signature) in today {
             let (state, faults) = match (changes.get(&name), absent.remove(&name)) {

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use dacapo_harness::{
-    plan::Aim,
-    tested::ledger::{Claims, Reason, Weight},
+    plans::plan::Aim,
+    runs::judging::ledger::{Claims, Reason, Weight},
 };
 
 use super::{

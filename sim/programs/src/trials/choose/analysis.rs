@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use dacapo_harness::{
     Plan,
-    plan::{Piece, Trial, TrialRequest},
+    plans::plan::{Piece, Trial, TrialRequest},
 };
 
 use super::targets::Target;
@@ -34,7 +34,7 @@ pub(super) struct Analyser {
 }
 
 /// What baselines show of one request.
-pub(in crate::trials) struct Analysis {
+pub(crate) struct Analysis {
     /// The trial that tries only that request.
     pub(in crate::trials) trial: Trial,
     pub(in crate::trials) access_set: AccessSet,

@@ -6,7 +6,7 @@
 
 use std::collections::BTreeSet;
 
-use dacapo_harness::plan::Trial;
+use dacapo_harness::plans::plan::Trial;
 
 use crate::{
     script::{Access, AccessKind, AccessSet, Resource, without_ids},

@@ -1,6 +1,6 @@
 //! Tells the verdict of a campaign how much a test had to try.
 
-use dacapo_harness::campaign::{extent::Extent, goal::Goal, tally::Tally};
+use dacapo_harness::campaigns::{extent::Extent, goal::Goal, tally::Tally};
 
 use super::Suite;
 

@@ -7,7 +7,7 @@
 //! Writes of what the rival uses come first, since every transaction of SQLite conflicts by its reads.
 
 use dacapo_core::NodeName;
-use dacapo_harness::plan::Hold;
+use dacapo_harness::plans::plan::Hold;
 
 use super::{conflicts::Usage, races::LATER_HOLDS_MAX};
 use crate::script::{Access, AccessKind, AccessSet, Resource, databases::Clarity};

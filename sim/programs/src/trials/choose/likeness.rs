@@ -13,7 +13,7 @@
 
 use std::collections::BTreeSet;
 
-use dacapo_harness::plan::TrialRequest;
+use dacapo_harness::plans::plan::TrialRequest;
 
 use super::targets::message;
 use crate::{

@@ -68,8 +68,9 @@ use std::{
 };
 
 use dacapo_harness::{
-    Family, Plan, Profile, cast,
-    plan::{Aim, Trial},
+    Family, Plan, Profile,
+    basics::cast,
+    plans::plan::{Aim, Trial},
 };
 use dacapo_picture::words::count;
 

@@ -7,8 +7,8 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use dacapo_harness::{
     Fault,
-    plan::{Aim, Circumstance, Hold, Trial},
-    tested::ledger::Reason,
+    plans::plan::{Aim, Circumstance, Hold, Trial},
+    runs::judging::ledger::Reason,
 };
 
 use crate::trials::circumstances::Proposal;

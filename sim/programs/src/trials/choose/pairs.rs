@@ -14,8 +14,8 @@ use std::{
 };
 
 use dacapo_harness::{
-    plan::Piece,
-    tested::ledger::{Reason, Weight},
+    plans::plan::Piece,
+    runs::judging::ledger::{Reason, Weight},
 };
 
 use super::{

@@ -66,7 +66,7 @@ impl Suite {
 
     /// All seeds, those of changed routes first. Computing the next seed may require simulated runs.
     pub fn ordered_seeds(&self) -> impl Iterator<Item = u64> {
-        let groups = self.memory.get().map(Memory::groups).unwrap_or_default();
+        let groups = self.memory.get().map_or_default(Memory::groups);
         let changed = groups.into_iter().flat_map(|routes| self.all_seeds_of(routes));
         let tracks = 0..self.tracks.of_routes.len();
         let races = tracks.clone().filter_map(|track| self.first_race_in(track));

@@ -4,8 +4,8 @@
 //! These count as connection failures, so a campaign has them only where it may reset that connection.
 
 use dacapo_harness::{
-    cast,
-    plan::{Aim, Hold},
+    basics::cast,
+    plans::plan::{Aim, Hold},
 };
 
 use super::{crashes::AllowedFaults, holds::Phase};

@@ -6,8 +6,8 @@
 use std::sync::Arc;
 
 use dacapo_harness::{
-    plan::Trial,
-    tested::ledger::{Reason, Weight},
+    plans::plan::Trial,
+    runs::judging::ledger::{Reason, Weight},
 };
 
 use super::{

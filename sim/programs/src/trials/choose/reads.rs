@@ -7,8 +7,8 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use dacapo_harness::{
-    plan::{Piece, Trial, TrialRequest},
-    tested::ledger::{Reason, Weight},
+    plans::plan::{Piece, Trial, TrialRequest},
+    runs::judging::ledger::{Reason, Weight},
 };
 
 use super::{

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use dacapo_harness::tested::ledger::{Reason, Weight};
+use dacapo_harness::runs::judging::ledger::{Reason, Weight};
 
 use super::{
     analysis::{Analyser, Analysis},

@@ -9,7 +9,7 @@
 //! Short runs show whether the rival is stuck. One run with a copy represents all holds of a request at a store. Only if that
 //! copy is stuck is each hold checked. This adds no trials.
 
-use dacapo_harness::plan::{Aim, Hold, Step, Trial};
+use dacapo_harness::plans::plan::{Aim, Hold, Step, Trial};
 
 use super::{
     analysis::{Analyser, Analysis, without_rival},

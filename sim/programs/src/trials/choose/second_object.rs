@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 
-use dacapo_harness::plan::{Piece, Trial, TrialRequest};
+use dacapo_harness::plans::plan::{Piece, Trial, TrialRequest};
 
 use crate::{observe::protocols::secrets::is_secret, trials::learn::TestModel};
 

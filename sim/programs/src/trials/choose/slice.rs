@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use dacapo_harness::plan::{Piece, Trial, TrialRequest};
+use dacapo_harness::plans::plan::{Piece, Trial, TrialRequest};
 
 use crate::{
     observe::protocols::secrets::is_secret,

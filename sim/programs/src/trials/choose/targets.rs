@@ -9,7 +9,7 @@ use std::{
 };
 
 use dacapo_core::ServiceName;
-use dacapo_harness::plan::TrialRequest;
+use dacapo_harness::plans::plan::TrialRequest;
 
 use crate::{
     observe::protocols::http::Message,

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use dacapo_core::{NodeName, ServiceName};
 use dacapo_harness::{
     Fault,
-    plan::{Aim, Hold, Piece, Step, TableRows},
+    plans::plan::{Aim, Hold, Piece, Step, TableRows},
 };
 
 use super::{

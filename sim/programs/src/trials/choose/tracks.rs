@@ -18,8 +18,8 @@ use std::{
 };
 
 use dacapo_harness::{
-    plan::Trial,
-    tested::ledger::{Reason, Weight},
+    plans::plan::Trial,
+    runs::judging::ledger::{Reason, Weight},
 };
 
 use super::{

@@ -11,8 +11,8 @@ use std::{
 };
 
 use dacapo_harness::{
-    plan::{Piece, Trial, TrialRequest},
-    tested::ledger::{Reason, Weight},
+    plans::plan::{Piece, Trial, TrialRequest},
+    runs::judging::ledger::{Reason, Weight},
 };
 
 use super::{

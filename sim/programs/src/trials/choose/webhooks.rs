@@ -6,7 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use dacapo_harness::plan::{Aim, TrialRequest};
+use dacapo_harness::plans::plan::{Aim, TrialRequest};
 
 use super::targets::message;
 use crate::trials::learn::{TestModel, listed, routes};

@@ -9,7 +9,7 @@
 use std::collections::BTreeSet;
 
 use dacapo_core::finding::Verdict;
-use dacapo_harness::plan::{Circumstance, Trial};
+use dacapo_harness::plans::plan::{Circumstance, Trial};
 
 use super::{Account, Proposal, Rule, TestFacts};
 use crate::{
@@ -91,7 +91,7 @@ impl Rule for Burst {
             _ => ("if it comes once", LEAK),
         };
         let exception = failures(run).iter().find_map(|response| run.exceptions.of(response.operation));
-        let printed = exception.map(|line| format!(", and prints: {line}")).unwrap_or_default();
+        let printed = exception.map_or_default(|line| format!(", and prints: {line}"));
         Account {
             done: format!("was sent {} times at once", Circumstance::BURST),
             otherwise,

@@ -12,7 +12,7 @@ use std::{
 use dacapo_core::{NodeName, finding::Verdict};
 use dacapo_harness::{
     Fault, Plan, Trigger,
-    plan::{Circumstance, Trial},
+    plans::plan::{Circumstance, Trial},
 };
 
 use super::TestFacts;
@@ -35,7 +35,7 @@ const LOOK_MAX: usize = 12;
 
 /// How the plan of an extra run differs from that of its trial.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(in crate::trials) enum Alteration {
+pub(crate) enum Alteration {
     /// The host restarts at an earlier time too.
     RestartedTwice,
     /// All clients of the store restart each time that it comes back.

@@ -9,7 +9,7 @@
 use std::{cmp::Reverse, collections::BTreeSet};
 
 use dacapo_core::{ServiceName, finding::Verdict};
-use dacapo_harness::plan::{Circumstance, Trial};
+use dacapo_harness::plans::plan::{Circumstance, Trial};
 
 use super::{Account, Proposal, Rule, TestFacts};
 use crate::{

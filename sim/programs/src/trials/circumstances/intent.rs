@@ -1,6 +1,6 @@
 //! Detects a request's *intent*: the sign that a copy of it means the same operation, and not a new one.
 
-use dacapo_harness::plan::{Piece, Trial, TrialRequest};
+use dacapo_harness::plans::plan::{Piece, Trial, TrialRequest};
 
 use crate::{
     observe::protocols::web::idempotency_key,

@@ -22,7 +22,7 @@ mod sent_again;
 
 use dacapo_harness::{
     Fault,
-    plan::{Circumstance, Trial},
+    plans::plan::{Circumstance, Trial},
 };
 
 use super::{

@@ -11,7 +11,7 @@
 use dacapo_core::{NodeName, finding::Verdict};
 use dacapo_harness::{
     Family, Fault, Harm,
-    plan::{Circumstance, Trial},
+    plans::plan::{Circumstance, Trial},
 };
 
 use super::{

@@ -9,7 +9,7 @@
 //! It is a finding if the value is the same after two minutes and one more read. Otherwise it only warns.
 
 use dacapo_core::finding::Verdict;
-use dacapo_harness::plan::{Circumstance, Trial};
+use dacapo_harness::plans::plan::{Circumstance, Trial};
 
 use super::{Account, Proposal, Rule, TestFacts};
 use crate::{

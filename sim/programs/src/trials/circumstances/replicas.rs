@@ -11,7 +11,7 @@
 use std::sync::Arc;
 
 use dacapo_core::{ServiceName, finding::Verdict};
-use dacapo_harness::plan::{Circumstance, Trial};
+use dacapo_harness::plans::plan::{Circumstance, Trial};
 
 use super::{
     Account, Proposal, Rule, TestFacts,

@@ -11,7 +11,7 @@
 use dacapo_core::{NodeName, finding::Verdict};
 use dacapo_harness::{
     Plan,
-    plan::{Aim, Circumstance, Trial},
+    plans::plan::{Aim, Circumstance, Trial},
 };
 
 use super::{
@@ -116,12 +116,12 @@ impl Rule for Restart {
 }
 
 /// Whether a difference after a restart may be more than lost state.
-pub(in crate::trials) fn may_be_harm(difference: &Difference) -> bool {
+pub(crate) fn may_be_harm(difference: &Difference) -> bool {
     difference.is_breakdown() || difference.amounts().is_some_and(|[here, baseline]| here > baseline)
 }
 
 /// Returns the plan in which the crashed application instead restarts after the request, when it is idle.
-pub(in crate::trials) fn in_place_of_crash(plan: &Plan, trial: &Trial, run: &ScriptRun) -> Option<Plan> {
+pub(crate) fn in_place_of_crash(plan: &Plan, trial: &Trial, run: &ScriptRun) -> Option<Plan> {
     let fault = plan.faults.first().and_then(crashes::idle_restart)?;
     let host = hosts::report(run, fault.what.hosts().first()?).filter(|host| host.role != HostRole::Store)?;
     let mut restart = Plan { faults: vec![fault], details: plan.details.clone(), ..baseline(plan, trial) };

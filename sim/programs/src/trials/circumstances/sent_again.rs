@@ -15,7 +15,7 @@
 use std::collections::BTreeSet;
 
 use dacapo_core::finding::Verdict;
-use dacapo_harness::plan::{Circumstance, Trial};
+use dacapo_harness::plans::plan::{Circumstance, Trial};
 use serde_json::Value;
 
 use super::{

@@ -10,7 +10,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use dacapo_core::ServiceName;
-use dacapo_harness::plan::{FieldPath, FieldScope, PathStep};
+use dacapo_harness::plans::plan::{FieldPath, FieldScope, PathStep};
 use serde_json::Value;
 
 use super::{
@@ -205,7 +205,7 @@ fn path_of(call: &Call) -> &str {
 }
 
 /// The route of a call, such as `POST /v1/charges/{id}/refund`.
-pub(in crate::trials) fn route_of(call: &Call) -> String {
+pub(crate) fn route_of(call: &Call) -> String {
     let mut segments = Vec::new();
     for segment in path_of(call).split('/') {
         let is_version = segment.strip_prefix('v').is_some_and(|rest| rest.len() <= 2 && is_number(rest));
@@ -235,11 +235,11 @@ pub(super) fn body_of(call: &Call, rules: &Rules) -> Node {
 }
 
 fn describe_body(call: &Node) -> String {
-    call.field(&PathStep::Content).filter(|body| !body.is_empty()).map(in_brief).unwrap_or_default()
+    call.field(&PathStep::Content).filter(|body| !body.is_empty()).map_or_default(in_brief)
 }
 
 /// The values that the provider has generated in its response: tokens, long numbers, and numbers in fields named like ids.
-pub(in crate::trials) fn issued_by(call: &Call, rules: &Rules) -> Vec<(FieldPath, String)> {
+pub(crate) fn issued_by(call: &Call, rules: &Rules) -> Vec<(FieldPath, String)> {
     let mut response = match serde_json::from_str(&call.response) {
         Ok(json) => Node::of_json(&json),
         Err(_) => Node::of_text(&call.response),

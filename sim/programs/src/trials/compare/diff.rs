@@ -5,7 +5,7 @@ use std::{
     collections::{BTreeMap, BTreeSet},
 };
 
-use dacapo_harness::plan::{FieldPath, PathStep};
+use dacapo_harness::plans::plan::{FieldPath, PathStep};
 
 use super::{
     difference::Change,

@@ -1,14 +1,14 @@
 //! One way in which a trial differs from a baseline.
 
 use dacapo_core::ServiceName;
-use dacapo_harness::plan::{FieldPath, PathStep, Trial};
+use dacapo_harness::plans::plan::{FieldPath, PathStep, Trial};
 use dacapo_picture::detail::meaning::{Differing, Store};
 use serde_json::Value;
 
 use crate::script::{Part, ScriptRun};
 
 #[derive(Debug, Clone, PartialEq)]
-pub(in crate::trials) struct Difference {
+pub(crate) struct Difference {
     /// The part of the run in which it shows. For a call, that is always [`Part::After`].
     pub(in crate::trials) part: Part,
     pub(in crate::trials) origin: Origin,
@@ -17,7 +17,7 @@ pub(in crate::trials) struct Difference {
 }
 
 #[derive(Debug, Clone, PartialEq)]
-pub(in crate::trials) enum Origin {
+pub(crate) enum Origin {
     /// `line` is the method and path of its request.
     Response {
         operation: u64,
@@ -38,7 +38,7 @@ pub(in crate::trials) enum Origin {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(in crate::trials) enum CallExcess {
+pub(crate) enum CallExcess {
     Extra,
     /// One more of a call that was in doubt, and has no idempotency key.
     RepeatInDoubt,
@@ -50,7 +50,7 @@ pub(in crate::trials) enum CallExcess {
 
 /// What differs. `here` and the first of two counts are the trial's. `is_empty` says that the trial has no value, or an empty one.
 #[derive(Debug, Clone, PartialEq)]
-pub(in crate::trials) enum Change {
+pub(crate) enum Change {
     Status {
         here: Status,
         baseline: Status,
@@ -92,7 +92,7 @@ pub(in crate::trials) enum Change {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(in crate::trials) struct Status {
+pub(crate) struct Status {
     /// 0 if no response came.
     pub(super) code: u16,
     /// The code is good, but the body refuses a change.

@@ -116,7 +116,7 @@ impl Difference {
         let has_same_origin = match (&self.origin, &other.origin) {
             (Origin::Response { operation: one, .. }, Origin::Response { operation: other, .. }) => {
                 // The id of an operation, modulo `Trial::IDS`, is that of its request.
-                one.abs_diff(*other).is_multiple_of(dacapo_harness::plan::Trial::IDS)
+                one.abs_diff(*other).is_multiple_of(dacapo_harness::plans::plan::Trial::IDS)
             }
             (Origin::Table { name: one, .. }, Origin::Table { name: other, .. }) => one == other,
             (one, other) => one == other,

@@ -4,7 +4,7 @@
 //! done shows a surplus against one baseline and a loss against the other. It is named by the loss.
 
 use dacapo_core::finding::Location;
-use dacapo_harness::plan::Trial;
+use dacapo_harness::plans::plan::Trial;
 
 use super::{CallExcess, Change, Difference, Origin, calls::MAIL, places::place_of};
 use crate::observe::protocols::secrets::masked;

@@ -8,7 +8,7 @@ use std::{
     ops::Range,
 };
 
-use dacapo_harness::plan::{FieldClass, FieldPath, FieldScope, PathStep, Piece, TrialRequest};
+use dacapo_harness::plans::plan::{FieldClass, FieldPath, FieldScope, PathStep, Piece, TrialRequest};
 
 use super::{Rules, rows};
 use crate::script::{

@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use dacapo_harness::plan::{FieldPath, FieldScope};
+use dacapo_harness::plans::plan::{FieldPath, FieldScope};
 
 use crate::script::{
     tree::{Detail, Node},

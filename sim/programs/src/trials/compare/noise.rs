@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use dacapo_harness::plan::{FieldClass, FieldScope, PathStep, WordForm};
+use dacapo_harness::plans::plan::{FieldClass, FieldScope, PathStep, WordForm};
 
 use super::{
     Rules, calls,

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use dacapo_core::finding::Location;
-use dacapo_harness::plan::{FieldClass, FieldPath, FieldScope, PathStep, Trial};
+use dacapo_harness::plans::plan::{FieldClass, FieldPath, FieldScope, PathStep, Trial};
 
 use super::{Difference, Origin, Rules, calls, difference::Change, rows, sentence::format_path};
 use crate::{

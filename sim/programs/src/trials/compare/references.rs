@@ -14,7 +14,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use dacapo_harness::plan::{FieldClass, FieldPath, FieldScope, PathStep};
+use dacapo_harness::plans::plan::{FieldClass, FieldPath, FieldScope, PathStep};
 
 use super::{
     Rules,

@@ -7,7 +7,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use dacapo_harness::plan::{FieldClass, FieldPath, FieldScope, PathStep, Trial};
+use dacapo_harness::plans::plan::{FieldClass, FieldPath, FieldScope, PathStep, Trial};
 use serde_json::Value;
 
 use super::{

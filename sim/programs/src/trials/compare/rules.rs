@@ -6,7 +6,7 @@ use std::{
 };
 
 use dacapo_core::ServiceName;
-use dacapo_harness::plan::{FieldClass, FieldPath, FieldRule, FieldScope, PathStep, Trial};
+use dacapo_harness::plans::plan::{FieldClass, FieldPath, FieldRule, FieldScope, PathStep, Trial};
 
 use crate::script::{
     tree::{Node, dotted},

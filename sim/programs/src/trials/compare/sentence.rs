@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use dacapo_core::finding::Comparison;
-use dacapo_harness::plan::PathStep;
+use dacapo_harness::plans::plan::PathStep;
 use dacapo_picture::words::{clipped, count};
 use serde_json::Value;
 
@@ -167,7 +167,7 @@ pub(super) fn format_path(path: &[PathStep]) -> String {
             PathStep::Url => text.push_str(".the URL"),
             PathStep::Element { selector, .. } => text = format!("<{selector}>"),
             PathStep::Attribute(name) => text.extend([" ", name]),
-            _ => {}
+            PathStep::Content => {}
         }
     }
     text.trim_start_matches("[].").trim_start_matches('.').to_owned()

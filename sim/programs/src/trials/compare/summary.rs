@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use dacapo_harness::plan::{FieldClass, FieldRule, FieldScope, PathStep};
+use dacapo_harness::plans::plan::{FieldClass, FieldRule, FieldScope, PathStep};
 
 use super::{Rules, calls, rows, sentence::format_path};
 use crate::{
@@ -102,7 +102,7 @@ impl Rules {
             FieldScope::Request(id) => self.requests.get(id).map_or_else(|| format!("request {id}"), |it| it.1.clone()),
             FieldScope::Table(name) => format!("`{name}`"),
             FieldScope::Call { provider, route } => format!("{route} to {provider}"),
-            _ => "all routes".to_owned(),
+            FieldScope::Everywhere => "all routes".to_owned(),
         }
     }
 }

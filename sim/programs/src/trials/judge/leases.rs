@@ -60,7 +60,9 @@ impl Judge<'_> {
         if !late.waited.writes.iter().any(is_extra) {
             return Ok(false);
         }
-        let Some(mut anomaly) = self.without_noise(&late)?.filter(|it| it.verdict.may_mend()) else { return Ok(true) };
+        let Some(mut anomaly) = self.without_noise(&late)?.filter(|it| it.verdict.may_repair_itself()) else {
+            return Ok(true);
+        };
         self.drop_what_drifts(&mut anomaly.mismatches)?;
         Ok(anomaly.mismatches.iter().any(Mismatch::only_counts_attempts))
     }

@@ -71,7 +71,7 @@ use dacapo_core::{
 };
 use dacapo_harness::{
     Harm, Plan,
-    plan::{Aim, Circumstance, Hold, Trial},
+    plans::plan::{Aim, Circumstance, Hold, Trial},
 };
 
 pub use self::verdict::ALL_TRIAL_PROPERTIES;
@@ -298,23 +298,24 @@ impl Judge<'_> {
         }
         // The verdict is softened if a power cut, a session or more time explains the anomaly.
         if excuses_power_cut(self.plan, self.trial) {
-            if anomaly.verdict.may_mend() {
+            if anomaly.verdict.may_repair_itself() {
                 anomaly.verdict =
                     if stays_silent(self.trial, run) { Verdict::StartsAgain } else { Verdict::LostAtPowerCut };
             }
         } else if anomaly.verdict == Verdict::ForgetsAtRestart {
             anomaly.verdict = self.unless_saved_late(&anomaly)?;
-        } else if anomaly.verdict.may_mend()
+        } else if anomaly.verdict.may_repair_itself()
             && let Some(mismatch) = self.mismatch_of_session(run, &anomaly)?
         {
             anomaly = Anomaly { verdict: Verdict::SessionDiffers, mismatches: vec![mismatch] };
-        } else if anomaly.verdict.may_mend() && self.recovers_in_time(run)? {
+        } else if anomaly.verdict.may_repair_itself() && self.recovers_in_time(run)? {
             (anomaly.verdict, self.rest_us) = (Verdict::MendsLate, REST_US);
         }
         let always_fails = anomaly.verdict != Verdict::NoCallDropped
             && severity_of(anomaly.verdict, self.trial) == Severity::Violation;
         // Rows that perhaps nothing reads, and events that may be a detour, are only a gap.
-        let is_doubtful = always_fails && anomaly.verdict.may_mend() && self.rests_on_doubtful_tables(&anomaly);
+        let is_doubtful =
+            always_fails && anomaly.verdict.may_repair_itself() && self.rests_on_doubtful_tables(&anomaly);
         if is_doubtful && !self.lacks_outcome(run, &anomaly)? {
             anomaly.verdict = Verdict::NoRowDiffers;
         }
@@ -391,7 +392,7 @@ impl Judge<'_> {
         if self.rules.between(&late, run).is_empty() {
             return Ok(false);
         }
-        let stays_wrong = self.without_noise(&late)?.is_some_and(|anomaly| anomaly.verdict.may_mend());
+        let stays_wrong = self.without_noise(&late)?.is_some_and(|anomaly| anomaly.verdict.may_repair_itself());
         Ok(!stays_wrong && !self.expires()?)
     }
 
@@ -403,7 +404,7 @@ impl Judge<'_> {
         self.rest_us = LONG_REST_US;
         let late = (self.play)(Conditions::OfTrial, SendMode::AsTried, self.rest_us)?;
         let verdict = self.without_noise(&late)?.map(|late| late.verdict);
-        Ok(verdict.filter(|verdict| verdict.may_mend()).unwrap_or(anomaly.verdict))
+        Ok(verdict.filter(|verdict| verdict.may_repair_itself()).unwrap_or(anomaly.verdict))
     }
 
     /// Whether the effect of the tried requests is gone after the long rest, as with a reservation that expires.

@@ -47,7 +47,7 @@ impl Judge<'_> {
 }
 
 /// Whether a call sends a mail, which providers also accept by HTTP.
-pub(in crate::trials) fn is_mail(call: &Call) -> bool {
+pub(crate) fn is_mail(call: &Call) -> bool {
     call.method == "MAIL" || call.body.contains('@') || call.body.contains("%40") || call.path.contains("mail")
 }
 
@@ -55,7 +55,7 @@ fn names_money(fields: &[(String, String)]) -> bool {
     fields.iter().any(|(name, _)| MONEY_HINTS.iter().any(|hint| name.to_lowercase().contains(hint)))
 }
 
-pub(in crate::trials) fn amounts_of(call: &Call) -> Vec<f64> {
+pub(crate) fn amounts_of(call: &Call) -> Vec<f64> {
     fields_of(call).iter().filter_map(|(name, value)| amount(name, value)).collect()
 }
 
@@ -66,11 +66,11 @@ fn fields_of(call: &Call) -> Vec<(String, String)> {
 }
 
 /// The value of a field, if it may be an amount.
-pub(in crate::trials) fn amount(name: &str, text: &str) -> Option<f64> {
+pub(crate) fn amount(name: &str, text: &str) -> Option<f64> {
     number(text).filter(|number| AMOUNTS.contains(number) && !ends_like_id(name))
 }
 
-pub(in crate::trials) fn number(text: &str) -> Option<f64> {
+pub(crate) fn number(text: &str) -> Option<f64> {
     text.trim_matches('"').parse().ok()
 }
 

@@ -7,7 +7,7 @@
 //! * A failure is *recorded* if the application goes on to write a state that no baseline has, such as `payment_failed`. Then
 //!   no baseline can tell what is right, except that no call may be made twice.
 
-use dacapo_harness::plan::Aim;
+use dacapo_harness::plans::plan::Aim;
 
 use super::{Anomaly, Judge, Judgement, Mismatch, ONLY_FIRST, Verdict, weight::excess_of};
 use crate::{
@@ -23,7 +23,8 @@ impl Judge<'_> {
         let Some(mut anomaly) = self.crash(run)? else { return Ok(None) };
         // The baselines in which the request is carried out once: it is confirmed, or it is lost and retried.
         let is_of_one_attempt = |it: &&Mismatch| matches!(it.mode, ONLY_FIRST | SendMode::Lost);
-        let Some(once) = anomaly.mismatches.iter().find(is_of_one_attempt).filter(|_| anomaly.verdict.may_mend())
+        let Some(once) =
+            anomaly.mismatches.iter().find(is_of_one_attempt).filter(|_| anomaly.verdict.may_repair_itself())
         else {
             return Ok(Some(anomaly));
         };

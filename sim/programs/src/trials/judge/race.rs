@@ -2,7 +2,7 @@
 //!
 //! The state must equal that of some serial order. Only then do the racers' own responses matter.
 
-use dacapo_harness::plan::{Piece, TrialRequest};
+use dacapo_harness::plans::plan::{Piece, TrialRequest};
 
 use super::{
     Anomaly, Conditions, IN_ORDER, Judge, Judgement, Mismatch, ONLY_FIRST, REVERSED, Severity, TrialKind, Verdict,

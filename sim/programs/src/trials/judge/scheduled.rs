@@ -11,7 +11,7 @@
 //!
 //! A baseline can be wrong itself: see [`repeated_call`].
 
-use dacapo_harness::{Plan, plan::Trial};
+use dacapo_harness::{Plan, plans::plan::Trial};
 
 use super::{
     Anomaly, Conditions, IN_ORDER, Judge, Judgement, Mismatch, ONLY_FIRST, Verdict,
@@ -42,7 +42,7 @@ pub(in crate::trials) struct Repeat<'a> {
 ///
 /// The call must occur exactly twice with the same response, so it is neither a heartbeat nor a poll. A call is taken as an intended
 /// reminder if the job skipped a run before it, or if it is a mail that comes minutes later.
-pub(in crate::trials) fn repeated_call<'a>(run: &'a ScriptRun, rules: &Rules) -> Option<Repeat<'a>> {
+pub(crate) fn repeated_call<'a>(run: &'a ScriptRun, rules: &Rules) -> Option<Repeat<'a>> {
     let is_call = |it: &&Access| it.reads.iter().chain(&it.writes).any(|it| matches!(it, Resource::Provider(_)));
     let own: Vec<&Access> = run.accesses.iter().filter(|it| it.request.0 == Part::Tried(0)).collect();
     let accesses: Vec<&Access> = own.iter().copied().filter(is_call).collect();

@@ -16,7 +16,7 @@
 use std::sync::Arc;
 
 use dacapo_core::finding::{Finding, Line, LineKind, Location};
-use dacapo_harness::plan::Trial;
+use dacapo_harness::plans::plan::Trial;
 
 use super::{
     Anomaly, Conditions, IN_ORDER, Judge, Mismatch, ONLY_FIRST, Severity, TrialKind, Verdict,
@@ -196,7 +196,7 @@ impl Judge<'_> {
         let mut lines = Vec::new();
         for access in AccessSet::of(&traced, response.part, response.id).accesses {
             let peer = access.link.and_then(|[_, peer]| hosts.get(peer));
-            let place = peer.map(|host| format!(" at {}", host.name)).unwrap_or_default();
+            let place = peer.map_or_default(|host| format!(" at {}", host.name));
             if access.late_us.is_none() && access.kind != AccessKind::Control {
                 lines.push(LineKind::Detail.line(format!("{}{place}", access.name)));
             }

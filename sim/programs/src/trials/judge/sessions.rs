@@ -10,7 +10,7 @@
 //! A request that fails is never excused, and neither is a race of two users, who have no session in common.
 //! `Part::Look` is the first part of a run that is compared after the tried requests.
 
-use dacapo_harness::plan::{Trial, TrialRequest};
+use dacapo_harness::plans::plan::{Trial, TrialRequest};
 
 use super::{Anomaly, Conditions, Judge, Mismatch, weight::Fit};
 use crate::{

@@ -5,8 +5,10 @@ use std::collections::BTreeSet;
 use dacapo_core::finding::{Finding, Line, LineKind, Location, reworded};
 use dacapo_harness::{
     Plan,
-    plan::{Aim, Circumstance, Hold, Trial},
-    secrets::{is_distinctive, masked},
+    plans::{
+        plan::{Aim, Circumstance, Hold, Trial},
+        secrets::{is_distinctive, masked},
+    },
 };
 use dacapo_picture::detail::meaning::Differing;
 
@@ -86,8 +88,7 @@ pub(super) fn of(plan: &Plan, trial: &Trial, run: &ScriptRun, anomaly: &Anomaly,
     // A circumstance gives its own reason why it did not happen.
     let is_explained = verdict == Verdict::StepIsMissed && trial.circumstance().and_then(Circumstance::host).is_some();
     summary.extend(is_explained.then(|| "the other trials still count".to_owned()));
-    let (own_outcome, pattern) =
-        account.filter(|_| !verdict.is_blind()).map(|it| (it.outcome, it.pattern)).unwrap_or_default();
+    let (own_outcome, pattern) = account.filter(|_| !verdict.is_blind()).map_or_default(|it| (it.outcome, it.pattern));
     if let Some(outcome) = own_outcome.or_else(|| outcome(verdict, run, &tried)).filter(|_| !is_explained) {
         story.push(LineKind::Difference.line(&outcome));
         summary.push(outcome);
@@ -147,7 +148,7 @@ impl Story {
         let has_job = trial.request(trial.tried[0]).is_some_and(|request| request.work_us > 0);
         if finding.verdict == Verdict::MendsLate {
             finding.summary.extend(["; all is right after a wait of ", &waited]);
-        } else if finding.verdict.may_mend() && has_job && waited_us >= HOURS_US {
+        } else if finding.verdict.may_repair_itself() && has_job && waited_us >= HOURS_US {
             finding.story.push(LineKind::Difference.line(format!("a wait of {waited} does not mend it")));
         }
         self
@@ -211,7 +212,7 @@ fn may_be_name(secret: &str, run: &ScriptRun) -> bool {
 }
 
 fn missed_aim(trial: &Trial) -> Intervention {
-    let aim = trial.aim.as_ref().map(Aim::to_string).unwrap_or_default();
+    let aim = trial.aim.as_ref().map_or_default(Aim::to_string);
     let short = format!("was sent, but its aim ({aim}) was missed");
     Intervention { long: format!("{short}."), short }
 }
@@ -252,12 +253,12 @@ fn done_to_one(plan: &Plan, trial: &Trial, run: &ScriptRun) -> Intervention {
         TrialKind::Delay => format!("its {access} was delayed"),
         TrialKind::Unavailable => format!("the provider was unavailable for its {access}"),
         TrialKind::Silence => format!("its {access} was carried out, but never answered"),
-        _ => plan.faults.first().map(crashes::describe).unwrap_or_default(),
+        _ => plan.faults.first().map_or_default(crashes::describe),
     };
     let short = format!("was sent, and {harm}");
     let got = run.of(Part::Tried(0)).next().map_or_else(|| "no response".to_owned(), status);
     let refused = run.of(Part::Retry).last().filter(|retry| !retry.answer.is_success());
-    let retry = refused.map(|retry| format!(" Its retry failed with {}.", status(retry))).unwrap_or_default();
+    let retry = refused.map_or_default(|retry| format!(" Its retry failed with {}.", status(retry)));
     Intervention { long: format!("{short}. It got {got}.{retry}"), short }
 }
 

@@ -3,7 +3,7 @@
 use std::cell::Cell;
 
 use dacapo_core::NodeName;
-use dacapo_harness::plan::{Piece, Step};
+use dacapo_harness::plans::plan::{Piece, Step};
 use serde_json::{Value, json};
 
 use super::*;

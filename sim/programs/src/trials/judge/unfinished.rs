@@ -2,7 +2,7 @@
 //! That is a gap, unless the trial could only have warned.
 
 use dacapo_core::finding::{Finding, Severity, Verdict};
-use dacapo_harness::{plan::Trial, secrets::masked};
+use dacapo_harness::plans::{plan::Trial, secrets::masked};
 
 use super::{severity_of, story::Story};
 

@@ -1,8 +1,8 @@
 //! Which verdicts a trial can get. The harness's policy says how severe each is.
 
 use dacapo_core::finding::{Severity, TrialKind, Verdict};
-pub(super) use dacapo_harness::campaign::policy::severity_of;
-use dacapo_harness::plan::{Circumstance, Trial};
+use dacapo_harness::plans::plan::{Circumstance, Trial};
+pub(super) use dacapo_harness::runs::judging::policy::severity_of;
 
 use crate::script::{HostRole, ScriptRun};
 

@@ -11,7 +11,7 @@
 
 use std::collections::BTreeSet;
 
-use dacapo_harness::plan::Trial;
+use dacapo_harness::plans::plan::Trial;
 
 use super::{Anomaly, Judge, Mismatch, Severity, TrialKind, Verdict, severity_of};
 use crate::{
@@ -23,7 +23,7 @@ use crate::{
 };
 
 /// How well a baseline, or the best of several, explains a trial.
-pub(in crate::trials) enum Fit<M = Mismatch> {
+pub(crate) enum Fit<M = Mismatch> {
     /// The baseline explains the trial completely, or apart from this warning.
     Explains(Option<Anomaly>),
     /// The baseline does not explain the trial. Holds only the differences that count.
@@ -207,15 +207,15 @@ impl Judge<'_> {
     }
 }
 
-pub(in crate::trials) const fn is_of_response(difference: &Difference) -> bool {
+pub(crate) const fn is_of_response(difference: &Difference) -> bool {
     matches!(difference.origin, Origin::Response { .. })
 }
 
 /// How the calls differ. `None` unless the difference is about a call.
-pub(in crate::trials) const fn excess_of(difference: &Difference) -> Option<CallExcess> {
+pub(crate) const fn excess_of(difference: &Difference) -> Option<CallExcess> {
     if let Origin::Call { excess, .. } = difference.origin { Some(excess) } else { None }
 }
 
-pub(in crate::trials) fn table_of(difference: &Difference) -> Option<&str> {
+pub(crate) fn table_of(difference: &Difference) -> Option<&str> {
     if let Origin::Table { name, .. } = &difference.origin { Some(name) } else { None }
 }

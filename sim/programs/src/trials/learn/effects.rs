@@ -13,7 +13,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use dacapo_harness::plan::{Piece, TrialRequest};
+use dacapo_harness::plans::plan::{Piece, TrialRequest};
 
 use super::{
     TestModel,

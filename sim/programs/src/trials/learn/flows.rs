@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
-use dacapo_harness::plan::{Piece, TrialRequest};
+use dacapo_harness::plans::plan::{Piece, TrialRequest};
 
 use super::routes;
 use crate::{
@@ -199,7 +199,7 @@ impl<'a> Values<'a> {
 
     fn at(&mut self, from: &[u32], place: &str) -> Option<String> {
         from.iter().find_map(|id| {
-            self.1.entry(*id).or_insert_with(|| self.0.answer_to(*id).map(Places::of).unwrap_or_default()).at(place)
+            self.1.entry(*id).or_insert_with(|| self.0.answer_to(*id).map_or_default(Places::of)).at(place)
         })
     }
 }

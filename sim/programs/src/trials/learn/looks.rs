@@ -10,7 +10,7 @@
 
 use std::collections::BTreeMap;
 
-use dacapo_harness::plan::{Piece, Trial};
+use dacapo_harness::plans::plan::{Piece, Trial};
 
 use super::{
     SEED, TestModel,

@@ -32,7 +32,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use dacapo_core::ServiceName;
 use dacapo_harness::{
     Plan,
-    plan::{Trial, TrialRequest},
+    plans::plan::{Trial, TrialRequest},
 };
 use dacapo_picture::words::clipped;
 
@@ -140,7 +140,7 @@ impl Step {
             has_body: !answer.body.is_empty(),
             names,
             written: context.written(),
-            resized: context.client.as_ref().map(|client| client.resized.clone()).unwrap_or_default(),
+            resized: context.client.as_ref().map_or_default(|client| client.resized.clone()),
             ..Self::default()
         }
     }

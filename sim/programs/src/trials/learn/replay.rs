@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use dacapo_harness::{
     Plan,
-    plan::{Piece, Trial, TrialRequest},
+    plans::plan::{Piece, Trial, TrialRequest},
 };
 
 use super::{

@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 
 use dacapo_harness::{
     Fault,
-    plan::{Piece, TrialRequest},
+    plans::plan::{Piece, TrialRequest},
 };
 
 use super::{

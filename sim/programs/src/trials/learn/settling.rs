@@ -6,7 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use dacapo_harness::plan::{Piece, Trial};
+use dacapo_harness::plans::plan::{Piece, Trial};
 
 use super::{
     TestModel,

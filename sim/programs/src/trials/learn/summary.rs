@@ -2,12 +2,14 @@
 
 use std::collections::BTreeSet;
 
-use dacapo_harness::plan::{Piece, TrialRequest};
+use dacapo_harness::plans::plan::{Piece, TrialRequest};
 use dacapo_picture::words::count;
 
 use super::{TestModel, listed};
-use crate::script::{Resource, SETTLE_US, ScriptRun, places::COOKIE};
-use crate::trials::record::contrast::CONTRASTS_MAX;
+use crate::{
+    script::{Resource, SETTLE_US, ScriptRun, places::COOKIE},
+    trials::record::contrast::CONTRASTS_MAX,
+};
 
 /// The labels of the lines in their order, each with the words before its list.
 const LINES: [(&str, &str); 16] = [

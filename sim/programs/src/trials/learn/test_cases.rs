@@ -11,7 +11,7 @@ mod loading_tests;
 
 use std::{collections::BTreeMap, ops::RangeInclusive, sync::Arc};
 
-use dacapo_harness::plan::{Fixture, Piece, TableRows, Trial};
+use dacapo_harness::plans::plan::{Fixture, Piece, TableRows, Trial};
 
 use super::TestModel;
 use crate::{

@@ -1,7 +1,7 @@
 //! What is learned from recordings and from made-up replays.
 
 use dacapo_core::ServiceName;
-use dacapo_harness::plan::Piece;
+use dacapo_harness::plans::plan::Piece;
 
 use super::*;
 use crate::{

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use dacapo_harness::{
     Family, Fault, Harm, Plan, Trigger,
-    plan::{Piece, Trial},
+    plans::plan::{Piece, Trial},
 };
 
 use crate::{

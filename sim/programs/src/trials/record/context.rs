@@ -5,7 +5,7 @@ use std::{
     sync::Arc,
 };
 
-use dacapo_harness::plan::TableRows;
+use dacapo_harness::plans::plan::TableRows;
 use serde::{Deserialize, Serialize};
 
 use super::stores::StoreUse;
@@ -89,6 +89,6 @@ impl InProcess {
 impl Context {
     /// The tables that a hook has seen the request change.
     pub(crate) fn written(&self) -> BTreeSet<String> {
-        self.client.as_ref().map(|client| client.written.clone()).unwrap_or_default()
+        self.client.as_ref().map_or_default(|client| client.written.clone())
     }
 }

@@ -12,7 +12,7 @@ use std::{
     sync::Arc,
 };
 
-use dacapo_harness::plan::TableRows;
+use dacapo_harness::plans::plan::TableRows;
 
 use super::{Rows, hooks::Versions};
 use crate::{

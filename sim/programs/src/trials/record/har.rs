@@ -10,9 +10,11 @@ use std::{
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use dacapo_core::{ServiceName, WallTime, calendar, text_file};
 use dacapo_harness::{
-    engine::EPOCH_US,
-    plan::TableRows,
-    tested::ledger::{Reason, Weight},
+    plans::plan::TableRows,
+    runs::{
+        engine::EPOCH_US,
+        judging::ledger::{Reason, Weight},
+    },
 };
 use dacapo_picture::words::count;
 use serde::Deserialize;

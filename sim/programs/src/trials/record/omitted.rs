@@ -4,7 +4,7 @@
 
 use std::collections::BTreeMap;
 
-use dacapo_harness::tested::ledger::{Claim, Reason, State, Weight};
+use dacapo_harness::runs::judging::ledger::{Claim, Reason, State, Weight};
 
 use super::BODY_BYTES_MAX;
 use crate::{script::places::is_token, trials::learn::routes::READING_METHODS};

@@ -1,6 +1,6 @@
 //! Classifies a test's connection that does not carry HTTP/1, and explains why it is not recorded.
 
-use dacapo_harness::tested::ledger::{Reason, Weight};
+use dacapo_harness::runs::judging::ledger::{Reason, Weight};
 
 use super::OmittedRequests;
 use crate::run_request::Packet;

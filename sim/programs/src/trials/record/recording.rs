@@ -227,7 +227,7 @@ impl Recording {
             }
         };
         let cause = self.logs.explain(&self.exchanges).or_else(|| self.logs.last_lines(&self.exchanges));
-        let cause = cause.map(|cause| cause + "\n").unwrap_or_default();
+        let cause = cause.map_or_default(|cause| cause + "\n");
         format!("{}\n{cause}{advice}", self.lines)
     }
 
@@ -283,7 +283,7 @@ impl Recording {
             let requests = count(self.static_files.len() as u64, "request", "requests");
             notes.push(format!("left out: {requests} for static files"));
         }
-        let logs = self.logs.last_lines(&self.exchanges).map(|logs| logs + "\n").unwrap_or_default();
+        let logs = self.logs.last_lines(&self.exchanges).map_or_default(|logs| logs + "\n");
         let (mut kept, mut fixture) = (Vec::new(), None);
         for (index, mut exchange) in self.exchanges.into_iter().enumerate() {
             // A request that is left out passes its fixture on.

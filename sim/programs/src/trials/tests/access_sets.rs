@@ -3,7 +3,7 @@
 use std::{path::Path, sync::Arc, time::Duration};
 
 use dacapo_core::ServiceName;
-use dacapo_harness::plan::{Aim, Hold, Piece, Trial, TrialRequest};
+use dacapo_harness::plans::plan::{Aim, Hold, Piece, Trial, TrialRequest};
 
 use crate::{
     Test, executable,

@@ -4,7 +4,7 @@
 mod access_sets;
 
 use dacapo_core::ServiceName;
-use dacapo_harness::{draw::Stream, plan::Piece};
+use dacapo_harness::{basics::draw::Stream, plans::plan::Piece};
 use serde_json::json;
 
 use super::{

@@ -28,8 +28,8 @@ READER = [
     "sim/programs/src/compose/*.rs",
     "sim/programs/src/checkers/mod.rs",
     "sim/programs/src/warning.rs",
-    "sim/harness/src/fault/family.rs",
-    "sim/harness/src/plan/date.rs",
+    "sim/harness/src/plans/fault/family.rs",
+    "sim/harness/src/plans/plan/date.rs",
 ]
 
 # Without it, only keys that take a list get each value in one, and only keys with a choice of names get all known words.

@@ -7,7 +7,8 @@ mod routes;
 
 use std::collections::BTreeSet;
 
-use dacapo_sim::{dacapo_core::EventId, prelude::*, typed::prelude::*};
+use dacapo_service::client::EventId;
+use dacapo_sim::{prelude::*, typed::prelude::*};
 use serde_json::Value;
 use tickets::events::{CartEvent::*, OrderEvent::*, *};
 

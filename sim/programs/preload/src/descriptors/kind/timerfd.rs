@@ -11,7 +11,7 @@ use crate::{
 };
 
 /// `timerfd_create`
-pub fn create([clock, flags, ..]: Arguments) -> isize {
+pub(crate) fn create([clock, flags, ..]: Arguments) -> isize {
     open_eventfd(Kind::Timerfd(Timer::new(clock as i32)), flags as i32)
 }
 
@@ -20,7 +20,7 @@ pub fn create([clock, flags, ..]: Arguments) -> isize {
 /// # Safety
 /// The new setting is null or points to an aligned `itimerspec`. The old one, which is the second argument of
 /// `timerfd_gettime`, is null or points to a writable one.
-pub unsafe fn set_or_get(number: usize, [fd, flags, new, old, ..]: Arguments) -> isize {
+pub(crate) unsafe fn set_or_get(number: usize, [fd, flags, new, old, ..]: Arguments) -> isize {
     let fd = fd as i32;
     let (Some(description), Some(Kind::Timerfd(timer))) = (description(fd), kind_of(fd)) else { return wrong_kind(fd) };
     let (new, old) = if number == nr::TIMERFD_GETTIME { (0, flags) } else { (new, old) };

@@ -1,4 +1,4 @@
-//! Builds a test's claims for its [ledger](dacapo_harness::tested::ledger). A *claim* says if a request or rival was tested, or why not.
+//! Builds a test's claims for its [ledger](dacapo_harness::runs::judging::ledger). A *claim* says if a request or rival was tested, or why not.
 //!
 //! Each recorded request has a number. Its claim begins as a gap, so a request that is dropped without a reason never counts as
 //! tested. A change counts as tried by the trials in which it comes first. A read or a refused request does if it is a rival.
@@ -9,8 +9,8 @@
 use std::collections::BTreeMap;
 
 use dacapo_harness::{
-    plan::Trial,
-    tested::ledger::{Claim, Claims, Reason, State, Weight},
+    plans::plan::Trial,
+    runs::judging::ledger::{Claim, Claims, Reason, State, Weight},
 };
 
 use super::targets::{TARGETS_OF_ROUTE_MAX, Target, VARIANTS_MAX};

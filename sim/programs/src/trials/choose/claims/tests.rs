@@ -1,6 +1,6 @@
 //! What becomes of made-up requests.
 
-use dacapo_harness::{draw::Stream, plan::Fixture, tested::ledger::Ran};
+use dacapo_harness::{basics::draw::Stream, plans::plan::Fixture, runs::judging::ledger::Ran};
 
 use super::*;
 use crate::trials::{

@@ -6,7 +6,7 @@ use std::{
 };
 
 use dacapo_core::NodeName;
-use dacapo_harness::plan::Trial;
+use dacapo_harness::plans::plan::Trial;
 use dacapo_testkit::Scratch;
 
 use super::*;
@@ -59,8 +59,7 @@ fn suite(access_set_of_b: &str) -> Suite {
 }
 
 fn ready(tried: &[u32], form: Form) -> Entry {
-    let mut trial = Trial::default();
-    trial.tried = tried.to_vec();
+    let trial = Trial { tried: tried.to_vec(), ..Trial::default() };
     Entry::Ready(Draft { trial: Arc::new(trial), form })
 }
 

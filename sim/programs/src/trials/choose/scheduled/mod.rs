@@ -17,7 +17,7 @@ use std::{collections::BTreeSet, sync::Arc};
 
 use dacapo_harness::{
     Harm, Trigger,
-    plan::{Aim, Hold, Piece, ScheduledJob, Trial},
+    plans::plan::{Aim, Hold, Piece, ScheduledJob, Trial},
 };
 
 use self::jobs::Job;

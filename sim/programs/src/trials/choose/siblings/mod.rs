@@ -16,8 +16,8 @@ use std::{
 };
 
 use dacapo_harness::{
-    plan::{Aim, Trial},
-    tested::ledger::{Reason, Weight},
+    plans::plan::{Aim, Trial},
+    runs::judging::ledger::{Reason, Weight},
 };
 
 use super::{

@@ -3,7 +3,7 @@
 //! The request keeps its query, body and idempotency key. It takes the other's path and headers, and the fields that address
 //! the object: ids, versions, and the form's CSRF token.
 
-use dacapo_harness::plan::{Piece, Trial, TrialRequest};
+use dacapo_harness::plans::plan::{Piece, Trial, TrialRequest};
 
 use crate::{
     observe::protocols::secrets::is_secret,

@@ -8,7 +8,7 @@ mod rows;
 use std::collections::BTreeSet;
 
 use dacapo_core::ServiceName;
-use dacapo_harness::plan::{Piece, Trial, TrialRequest};
+use dacapo_harness::plans::plan::{Piece, Trial, TrialRequest};
 use serde_json::Value;
 
 use super::Rules;
@@ -17,7 +17,7 @@ use crate::script::{Answer, Call, Column, Part, Reading, Role, RunResponse, Scri
 const NONE: [&str; 0] = [];
 
 /// A trial with one request of each route, numbered from 1.
-pub(in crate::trials) fn trial(routes: &[&str]) -> Trial {
+pub(crate) fn trial(routes: &[&str]) -> Trial {
     let mut trial = Trial::default();
     for (id, route) in (1..).zip(routes) {
         let (method, path) = route.split_once(' ').unwrap();
@@ -42,7 +42,7 @@ fn learned(baseline: [&ScriptRun; 2]) -> Rules {
     Rules::of(&serde_json::from_str(&serde_json::to_string(&trial).unwrap()).unwrap(), &[])
 }
 
-pub(in crate::trials) fn response(part: Part, id: u32, body: &str) -> RunResponse {
+pub(crate) fn response(part: Part, id: u32, body: &str) -> RunResponse {
     RunResponse {
         part,
         id,
@@ -64,7 +64,7 @@ fn look(bodies: &[&str]) -> ScriptRun {
 }
 
 /// A column is written `name`, `name:issued`, `name:key`, `name:time`, or `name:TABLE` for a reference to its `n`.
-pub(in crate::trials) fn table(name: &str, columns: &str, added: Value) -> Table {
+pub(crate) fn table(name: &str, columns: &str, added: Value) -> Table {
     let column = |text: &str| {
         let (name, kind) = text.split_once(':').unwrap_or((text, ""));
         let role = match kind {
@@ -83,7 +83,7 @@ fn stored(tables: Vec<Table>) -> ScriptRun {
     ScriptRun { readings: vec![Reading { part: Part::Look, tables, unread: Vec::new() }], ..ScriptRun::default() }
 }
 
-pub(in crate::trials) fn call(line: &str, body: &str) -> Call {
+pub(crate) fn call(line: &str, body: &str) -> Call {
     let (method, path) = line.split_once(' ').unwrap_or((line, ""));
     Call {
         request: (Part::Tried(0), 1),

@@ -2,7 +2,7 @@
 
 use std::fmt::Write as _;
 
-use dacapo_harness::draw::Stream;
+use dacapo_harness::basics::draw::Stream;
 use serde_json::{Map, json};
 
 use super::*;

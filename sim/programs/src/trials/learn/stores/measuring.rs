@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use dacapo_harness::plan::Trial;
+use dacapo_harness::plans::plan::Trial;
 
 use super::{
     Reach, Stores, table_names,

@@ -24,7 +24,7 @@ use std::{
 };
 
 use dacapo_core::ServiceName;
-use dacapo_harness::plan::{Trial, TrialRequest};
+use dacapo_harness::plans::plan::{Trial, TrialRequest};
 
 use self::tally::Tally;
 use crate::script::{

@@ -5,7 +5,7 @@ use std::{fs, path::Path, time::Duration};
 use dacapo_core::{NodeName, ServiceName};
 use dacapo_harness::{
     Family, Fault, Harm, Plan, Trigger,
-    plan::{Fixture, Piece, TableRows, Trial, TrialRequest},
+    plans::plan::{Fixture, Piece, TableRows, Trial, TrialRequest},
 };
 use dacapo_testkit::{Scratch, skip};
 

@@ -25,7 +25,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use dacapo_harness::{
     Plan,
-    tested::ledger::{self, State, Weight},
+    runs::judging::ledger::{self, State, Weight},
 };
 use dacapo_picture::words::count;
 

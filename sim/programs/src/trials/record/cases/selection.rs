@@ -14,7 +14,7 @@ use std::{
     ops::Range,
 };
 
-use dacapo_harness::tested::ledger::{State, Weight};
+use dacapo_harness::runs::judging::ledger::{State, Weight};
 
 use super::{Disposal, KeptRequests, check::Miss, lines_on_misses, requests};
 use crate::{

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use dacapo_harness::plan::{Piece, TableRows};
+use dacapo_harness::plans::plan::{Piece, TableRows};
 use serde_json::json;
 
 use super::{

@@ -10,8 +10,8 @@ use std::{
 };
 
 use dacapo_harness::{
-    plan::TableRows,
-    tested::ledger::{Reason, Weight},
+    plans::plan::TableRows,
+    runs::judging::ledger::{Reason, Weight},
 };
 use dacapo_picture::words::count;
 
@@ -186,7 +186,7 @@ impl Cases {
         // A case that has its own test client may merely have run at the same time, so its name is not used.
         let whole = whole.filter(|place| self.all[*place].exchanges.is_empty());
         let part = |whole: &Case| Case { name: whole.name.clone(), has_failed: whole.has_failed, ..Case::default() };
-        self.all.push(whole.map(|place| part(&self.all[place])).unwrap_or_default());
+        self.all.push(whole.map_or_default(|place| part(&self.all[place])));
         self.all.len() - 1
     }
 

@@ -1,7 +1,7 @@
 //! Parses the lines that hooks write. Unknown events and fields are ignored, so that a hook can serve several versions.
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
-use dacapo_harness::plan::TableRows;
+use dacapo_harness::plans::plan::TableRows;
 use serde::{Deserialize, Deserializer, de::Error as _};
 use serde_json::Value;
 

@@ -6,7 +6,7 @@ use std::{
 };
 
 use dacapo_core::digest::digest_of;
-use dacapo_harness::plan::TableRows;
+use dacapo_harness::plans::plan::TableRows;
 
 use crate::trials::record::{Resize, Resizes, Rows};
 

@@ -15,7 +15,7 @@ mod tests;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use dacapo_harness::tested::ledger::{Reason, Weight};
+use dacapo_harness::runs::judging::ledger::{Reason, Weight};
 
 use self::roles::Role;
 use super::{

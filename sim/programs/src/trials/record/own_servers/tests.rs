@@ -1,7 +1,7 @@
 //! Packets, dumps and lines in the order in which a supervisor tells them.
 
 use dacapo_core::digest::digest_of;
-use dacapo_harness::tested::ledger::State;
+use dacapo_harness::runs::judging::ledger::State;
 use serde_json::json;
 
 use super::*;

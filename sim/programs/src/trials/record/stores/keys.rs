@@ -16,7 +16,7 @@ use std::{
     sync::Arc,
 };
 
-use dacapo_harness::plan::TableRows;
+use dacapo_harness::plans::plan::TableRows;
 
 use super::history::{Database, History, KeyId, Use};
 use crate::{

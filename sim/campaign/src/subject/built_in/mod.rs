@@ -1,0 +1,42 @@
+//! The scenarios of the binary: the bank, and four that reach what the bank cannot.
+
+pub mod moving_consumer;
+pub mod renewals;
+pub mod rolling_update;
+pub mod subscriptions;
+
+use dacapo_properties::Scenario;
+use dacapo_terminal::exit::Usage;
+
+/// The scenarios that are listed: those of the bank.
+pub fn listed() -> Vec<Box<dyn Scenario>> {
+    vec![Box::new(dacapo_bank::bank()), Box::new(dacapo_bank::lua::bank())]
+}
+
+/// The scenario of this name.
+pub(super) fn named(name: &str) -> anyhow::Result<Box<dyn Scenario>> {
+    if name == moving_consumer::NAME {
+        return Ok(Box::new(moving_consumer::scenario()));
+    }
+    if name == renewals::NAME {
+        return Ok(Box::new(renewals::scenario()));
+    }
+    if name == rolling_update::NAME {
+        return Ok(Box::new(rolling_update::scenario()));
+    }
+    if name == subscriptions::NAME {
+        return Ok(Box::new(subscriptions::scenario()));
+    }
+    let mut known = Vec::new();
+    for scenario in listed() {
+        if scenario.name() == name {
+            return Ok(scenario);
+        }
+        known.push(scenario.name());
+    }
+    Err(Usage::error(format!(
+        "there is no scenario {name:?}; use one of: {}, bank-lua:DIR for the bank with your own scripts, or \
+         lua:DIR:WORKLOAD for your own services",
+        known.join(", ")
+    )))
+}
