@@ -1,20 +1,20 @@
-/** Translates dist/src, which `tsc` has written, to dist/commonjs. That is for Jest, and for a Node that cannot `require` a module. */
+/** Translates dist/src, which `tsc` has written, to dist/commonjs. That is for Jest, which cannot `require` a module. */
 
-import { mkdirSync, readFileSync, readdirSync, writeFileSync } from "node:fs";
+import { execSync } from "node:child_process";
+import { mkdirSync, readFileSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 
-import typescript from "typescript";
-
-const [FROM, TO] = ["dist/src", "dist/commonjs"];
+const [FROM, BETWEEN, TO] = ["dist/src", "dist/between", "dist/commonjs"];
 const OWN_URL = 'require("node:url").pathToFileURL(__filename).href';
-const compilerOptions = { target: "ES2022", module: "CommonJS", esModuleInterop: true };
 
-function translated(source) {
-  return typescript.transpileModule(source.replaceAll("import.meta.url", OWN_URL), { compilerOptions }).outputText;
+for (const folder of [BETWEEN, TO]) {
+  mkdirSync(folder, { recursive: true });
+  writeFileSync(`${folder}/package.json`, '{ "type": "commonjs" }\n');
 }
-
-mkdirSync(TO, { recursive: true });
-writeFileSync(`${TO}/package.json`, '{ "type": "commonjs" }\n');
 for (const file of readdirSync(FROM)) {
   const source = readFileSync(`${FROM}/${file}`, "utf8");
-  writeFileSync(`${TO}/${file}`, file.endsWith(".js") ? translated(source) : source);
+  writeFileSync(`${file.endsWith(".js") ? BETWEEN : TO}/${file}`, source.replaceAll("import.meta.url", OWN_URL));
 }
+const compilerOptions = { allowJs: true, noCheck: true, module: "CommonJS", outDir: "../commonjs" };
+writeFileSync(`${BETWEEN}/tsconfig.json`, JSON.stringify({ compilerOptions }));
+execSync(`tsc --project ${BETWEEN}`, { stdio: "inherit" });
+rmSync(BETWEEN, { recursive: true });

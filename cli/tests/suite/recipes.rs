@@ -42,6 +42,7 @@ fn compile(recipe: &str, built: &str, folder: &Path) {
     fs::copy(format!("{RECIPES}/typescript/package.json"), folder.join("package.json")).expect("can be copied");
     let mut tsc = Command::new(format!("{client}/node_modules/.bin/tsc"));
     tsc.args(["--noCheck", "--noResolve", "--lib", "es5", "--target", "es2022", "--outDir", "."]);
+    tsc.args(["--ignoreConfig", "--rootDir", &format!("{RECIPES}/typescript")]);
     tsc.arg(format!("{RECIPES}/typescript/{recipe}.ts")).current_dir(folder);
     assert_prints(&printed(&mut tsc), 0, &[]);
 }

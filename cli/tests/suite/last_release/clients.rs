@@ -66,7 +66,9 @@ fn the_programs_in_typescript_compile_and_pass() {
     for file in ["given.d.ts", "payment.ts"] {
         fs::copy(copy("programs").join(file), scratch.join(file)).expect("is copied");
     }
-    assert_prints(&printed(Command::new(client.join("node_modules/.bin/tsc")).current_dir(&*scratch)), 0, &[]);
+    // The project's own release of TypeScript loads these types unasked.
+    let mut compiler = Command::new(client.join("node_modules/.bin/tsc"));
+    assert_prints(&printed(compiler.args(["--types", "node"]).current_dir(&*scratch)), 0, &[]);
 
     assert_workflow_passes(&scratch, &guide.block("twin of the flags")[0]);
     assert_payment_passes(&python, &["node", &scratch.join("dist/payment.js").to_string_lossy()]);

@@ -28,7 +28,7 @@ function onRequest(request, reply, next) {
 
 /**
  * The event `finish` gives the response to the test, so it and all later events wait until the rows are read.
- * @param {Exchange} exchange @param {any} response @param {string | undefined} route
+ * @param {InstanceType<typeof Exchange>} exchange @param {any} response @param {string | undefined} route
  */
 function recordResponse(exchange, response, route) {
   const emit = response.emit.bind(response);

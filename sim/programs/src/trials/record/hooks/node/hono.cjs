@@ -51,7 +51,7 @@ async function record(app, request, serve) {
   }
 }
 
-/** Returns a copy of the request, whose body is still unread. @param {Exchange} exchange @param {Request} request */
+/** Returns a copy of the request, whose body is still unread. @param {InstanceType<typeof Exchange>} exchange @param {Request} request */
 async function begin(exchange, request) {
   const { protocol, pathname, search } = new URL(request.url);
   const headers = [...request.headers];
@@ -61,7 +61,7 @@ async function begin(exchange, request) {
   return request.clone();
 }
 
-/** @param {Exchange} exchange @param {any} app @param {Request} request @param {Response} response */
+/** @param {InstanceType<typeof Exchange>} exchange @param {any} app @param {Request} request @param {Response} response */
 async function end(exchange, app, request, response) {
   const [sent, received] = await Promise.all([read(request.body), read(response.clone().body)]);
   if (!sent) throw new Error(`its body is a stream that has not ended, or has more than ${BODY_BYTES_MAX >> 20} MiB`);

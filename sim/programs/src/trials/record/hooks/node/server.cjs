@@ -24,7 +24,7 @@ function patch() {
   };
 }
 
-/** @param {Exchange} exchange @param {any} request @param {any} response @param {() => void} serve */
+/** @param {InstanceType<typeof Exchange>} exchange @param {any} request @param {any} response @param {() => void} serve */
 function record(exchange, request, response, serve) {
   const start = async () => {
     await exchange.begin(request.method, request.url, Object.entries(request.headers)).catch(leaveOut);
