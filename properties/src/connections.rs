@@ -74,12 +74,12 @@ pub struct Connection {
     pub heard: Moment,
     /// When it ended, or was about to: a `bye`, a newer connection of the same instance, a `closing`, an error.
     pub leaving: Option<Moment>,
-    publishes: BTreeMap<u64, VecDeque<Asked>>,
+    publishes: BTreeMap<u64, VecDeque<OpenPublish>>,
 }
 
 /// A publish that waits for its receipts.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Asked {
+pub(crate) struct OpenPublish {
     /// When it came.
     pub(crate) at: Moment,
     /// The ids of its events, in order.
@@ -91,7 +91,7 @@ pub(crate) struct Asked {
 pub(crate) struct Connections {
     by_node: BTreeMap<NodeName, BTreeMap<u64, Connection>>,
     /// The publish that the last record answers, if it is a `receipts`.
-    answered: Option<Asked>,
+    answered: Option<OpenPublish>,
 }
 
 impl Connections {
@@ -106,7 +106,7 @@ impl Connections {
     }
 
     /// The publish that the last record answers, if that is a `receipts` whose publish was seen.
-    pub(crate) fn answered(&self) -> Option<&Asked> {
+    pub(crate) fn answered(&self) -> Option<&OpenPublish> {
         self.answered.as_ref()
     }
 
@@ -118,7 +118,7 @@ impl Connections {
                 // A peer that has left cannot time out, so its silence does not count.
                 leaving.is_none().then(|| now.since(heard.at)).hash(to);
                 let waiting = publishes.iter().flat_map(|(request, all)| all.iter().map(move |asked| (request, asked)));
-                for (request, Asked { at, ids }) in waiting {
+                for (request, OpenPublish { at, ids }) in waiting {
                     (request, ids).hash(to);
                     // For each event, whether it is in the log, and whether it was so before the publish came.
                     for id in ids {
@@ -170,7 +170,7 @@ impl Connections {
         match frame {
             ToBus::Publish(publish) => {
                 let ids = publish.events.iter().map(|event| event.id.clone()).collect();
-                connection.publishes.entry(publish.request).or_default().push_back(Asked { at: now, ids });
+                connection.publishes.entry(publish.request).or_default().push_back(OpenPublish { at: now, ids });
             }
             ToBus::Bye(_) => {
                 connection.leaving.get_or_insert(now);

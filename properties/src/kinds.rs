@@ -136,7 +136,7 @@ impl Kinds {
     /// Every record, also of kinds that are yet to come.
     pub const ALL: Self = Self(u64::MAX);
     /// Any frame that a bus has received.
-    pub(crate) const HEARD: Self = Self::HELLO
+    pub(crate) const FRAME_TO_BUS: Self = Self::HELLO
         .and(Self::PUBLISH)
         .and(Self::COMPLETE)
         .and(Self::NACK)

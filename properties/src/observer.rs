@@ -90,7 +90,7 @@ pub fn bus_observers(limits: &Limits) -> Vec<Box<dyn Observer>> {
         Box::new(always::NoDuplicateProcessing::default()),
         Box::new(always::RebuildEqualsLive::default()),
         Box::new(always::CausePrecedesEffect::default()),
-        Box::new(always::Bounded::new(limits)),
+        Box::new(always::LimitsAreKept::new(limits)),
         Box::new(always::LanesAreIndependent::new(limits)),
         Box::new(always::DeadlinesAreKept::default()),
         Box::new(always::TokensAreObeyed::default()),

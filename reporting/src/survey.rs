@@ -18,7 +18,7 @@ pub const WINDOW_EVENTS: usize = 5_000;
 
 /// How a service has handled the events of one type.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) struct Handled {
+pub(crate) struct HandlingCounts {
     /// How often it was completed.
     pub(crate) count: u64,
     /// From the event to its completion, in microseconds, sorted.
@@ -37,7 +37,7 @@ pub(crate) struct Handled {
     pub(crate) emitted: BTreeMap<String, u64>,
 }
 
-impl Handled {
+impl HandlingCounts {
     /// The duration that `permille` thousandths of the completions did not exceed.
     pub(crate) fn quantile_us(&self, permille: usize) -> Option<u64> {
         let last = self.took_us.len().checked_sub(1)?;
@@ -47,7 +47,7 @@ impl Handled {
 
 /// The statistics of the newest events of a log.
 #[derive(Debug, Clone)]
-pub(crate) struct Survey {
+pub(crate) struct LogStatistics {
     /// Where the log ended.
     pub(crate) end: Position,
     /// How many events were read.
@@ -57,7 +57,7 @@ pub(crate) struct Survey {
     /// Events by source.
     pub(crate) sources: BTreeMap<String, u64>,
     /// By service and type.
-    pub(crate) handled: BTreeMap<(String, String), Handled>,
+    pub(crate) handled: BTreeMap<(String, String), HandlingCounts>,
     /// From sources to services that take their events.
     pub(crate) flows: Flows,
     /// The newest events, newest first.
@@ -69,7 +69,7 @@ pub(crate) struct Survey {
 /// At most this many of the newest events are reported.
 const NEWEST_MAX: usize = 14;
 
-impl Survey {
+impl LogStatistics {
     /// Surveys the newest events of a log.
     pub(crate) fn of(log: &mut Log, standing: &Standing) -> Result<Self, StoreError> {
         let events = log.newest(WINDOW_EVENTS)?;
@@ -133,8 +133,8 @@ impl Survey {
     }
 
     /// Sums of a service over all types that it takes.
-    pub(crate) fn of_service(&self, service: &str) -> Handled {
-        let mut sum = Handled::default();
+    pub(crate) fn of_service(&self, service: &str) -> HandlingCounts {
+        let mut sum = HandlingCounts::default();
         for handled in self.handled.iter().filter(|((name, _), _)| name == service).map(|(_, handled)| handled) {
             sum.count += handled.count;
             sum.redelivered += handled.redelivered;

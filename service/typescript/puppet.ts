@@ -176,7 +176,9 @@ async function carryOut(order: Order, step: SchedulingStep<Account, Events>): Pr
 
 accounts
   .fold(["Deposited", "Withdrawn", "Paid", ...(settings.folds ?? [])], ({ balance, name }, event) => {
-    const { type, key, data: { amount = zero } } = event;
+    const { type, key } = event;
+    // A type of `settings.folds` may have no amount.
+    const { amount = zero } = event.data as { amount?: number };
     if (settings.says_folds) say({ folds: key, event });
     return { balance: type === "Withdrawn" ? balance - amount : balance + amount, name };
   })

@@ -32,8 +32,10 @@ struct Project {
     more_service: &'static str,
     /// Workflows and invariants, in Lua.
     rules: &'static str,
-    /// The path and the pence of each request. All are sent at the start, by two customers in turn.
+    /// The path and the pence of each request. All are sent at the start.
     requests: &'static [(&'static str, u32)],
+    /// They send the requests in turn.
+    customers: u32,
     /// The only kind of fault. Without one, the runs are calm.
     fault: Option<Family>,
     /// The exit code of a campaign, and that of a strict one.
@@ -47,6 +49,7 @@ const COMPLETE: Project = Project {
     more_service: "",
     rules: "",
     requests: &[("/buy", 5), ("/buy", 7)],
+    customers: 2,
     fault: None,
     codes: [PASSED, PASSED],
     reason: "",
@@ -68,7 +71,7 @@ const PROJECTS: [Project; 11] = [
         reason: "Returned",
         ..GAP
     },
-    Project { name: "no-overlap", requests: &[("/buy", 5)], reason: "overlap", ..GAP },
+    Project { name: "no-overlap", customers: 1, reason: "overlap", ..GAP },
     Project { name: "no-route", requests: &[("/buy", 5), ("/buy", 7), ("/by", 5)], reason: "/by", ..GAP },
     Project { name: "idle-faults", fault: Some(Family::Pause), reason: "no fault met", ..GAP },
     Project {
@@ -78,7 +81,7 @@ const PROJECTS: [Project; 11] = [
         ..GAP
     },
     Project { name: "no-success", requests: &[("/buy", 0), ("/buy", 0)], reason: "succeeded", ..REQUIREMENT },
-    Project { name: "fault-never-begins", fault: Some(Family::Restore), reason: "ever began", ..REQUIREMENT },
+    Project { name: "fault-never-begins", fault: Some(Family::OutsideSlow), reason: "ever began", ..REQUIREMENT },
     Project {
         name: "invariant-judges-nothing",
         rules: "bus:workflow('delivery', { begins = 'Packed', ends = 'Shipped' })",
@@ -97,13 +100,12 @@ const PROJECTS: [Project; 11] = [
 impl Project {
     fn write(self) -> Scratch {
         let folder = Scratch::new(&format!("one-verdict-{}", self.name));
-        let request = |(place, (path, pence)): (usize, &(&str, u32))| {
-            let customer = place % 2;
+        let request = |(customer, (path, pence)): (u32, &(&str, u32))| {
             format!(
                 "{{ customer = {customer}, at = 0, service = 'shop', path = '{path}', body = {{ pence = {pence} }} }}"
             )
         };
-        let requests: Vec<_> = self.requests.iter().enumerate().map(request).collect();
+        let requests: Vec<_> = (0..self.customers).cycle().zip(self.requests).map(request).collect();
         let workload = format!("bus:workload(function() return {{ {} }} end)\n{}", requests.join(", "), self.rules);
         fs::create_dir(folder.join("services")).expect("can be made");
         fs::write(folder.join("services/shop.lua"), [SHOP, self.more_service].concat()).expect("can be written");
@@ -127,7 +129,7 @@ impl Project {
             Operation::post("shop", *path).by(customer).body(&serde_json::json!({ "pence": pence }))
         };
         let simulation = Simulation::of(scripts.services())
-            .workload(move |_, _| (0..2).cycle().zip(self.requests).map(request).collect())
+            .workload(move |_, _| (0..self.customers).cycle().zip(self.requests).map(request).collect())
             .declare(scripts.declarations())
             .faults(self.fault.map_or_else(Faults::calm, |kind| Faults::only([kind])))
             .lasting(Duration::from_secs(SECONDS))

@@ -144,6 +144,23 @@ fn a_worker_that_dies_is_reported_with_its_seed() {
 }
 
 #[test]
+fn a_stopped_worker_ends_with_a_campaign_that_is_killed() {
+    let scratch = Scratch::new("stopped-worker");
+    let mut campaign = long_campaign(scratch.path(), "2");
+    seeds_begun(scratch.path(), 3);
+    let workers = children(campaign.id());
+    signal(Signal::STOP, workers[0]).expect("it lives");
+    campaign.kill().and_then(|()| campaign.wait()).expect("ends");
+    // In a container, nobody may wait for an orphan, which then stays a zombie.
+    let lives = |pid: &u32| fs::read_to_string(format!("/proc/{pid}/stat")).is_ok_and(|stat| !stat.contains(") Z "));
+    let all_end = (0..LOOKS).any(|_| {
+        thread::sleep(LOOK_EVERY);
+        !workers.iter().any(lives)
+    });
+    assert!(all_end);
+}
+
+#[test]
 fn a_worker_is_a_session_of_its_own() {
     let scratch = Scratch::new("sessions");
     let mut campaign = long_campaign(scratch.path(), "2");

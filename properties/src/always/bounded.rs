@@ -44,7 +44,7 @@ struct Deliveries {
 
 /// Judges [`PROMISE`].
 #[derive(Debug, Clone)]
-pub(crate) struct Bounded {
+pub(crate) struct LimitsAreKept {
     credit_max: u32,
     connections: BTreeMap<NodeName, BTreeMap<u64, Deliveries>>,
     throttled_receipts: u64,
@@ -52,7 +52,7 @@ pub(crate) struct Bounded {
     checks: u64,
 }
 
-impl Observer for Bounded {
+impl Observer for LimitsAreKept {
     fn promise(&self) -> &'static Promise {
         &PROMISE
     }
@@ -137,7 +137,7 @@ impl Observer for Bounded {
     }
 }
 
-impl Bounded {
+impl LimitsAreKept {
     /// Creates the observer for a bus with these limits.
     pub(crate) fn new(limits: &Limits) -> Self {
         let credit_max = limits.credit_max;
@@ -268,8 +268,8 @@ mod tests {
     use super::*;
     use crate::testing::{Run, event};
 
-    fn bounded() -> Bounded {
-        Bounded::new(&Limits::default())
+    fn bounded() -> LimitsAreKept {
+        LimitsAreKept::new(&Limits::default())
     }
 
     /// An instance with a credit of 2, and three events of three keys.

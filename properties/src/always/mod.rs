@@ -23,7 +23,7 @@ pub mod tokens_are_obeyed;
 pub mod versions_are_gap_free;
 
 pub(crate) use backups_hold_the_log::BackupsHoldTheLog;
-pub(crate) use bounded::Bounded;
+pub(crate) use bounded::LimitsAreKept;
 pub(crate) use cause_precedes_effect::CausePrecedesEffect;
 pub(crate) use completes_once::CompletesOnce;
 pub(crate) use deadlines_are_kept::DeadlinesAreKept;

@@ -11,7 +11,7 @@ use dacapo_core::{
 use std::hash::Hash as _;
 
 use crate::{
-    connections::Asked,
+    connections::OpenPublish,
     kinds::Kinds,
     known::Known,
     observer::Observer,
@@ -123,7 +123,7 @@ impl PublishingIsIdempotent {
     }
 
     /// Checks that a batch that was durable before it was sent again counts as a duplicate, whatever its expectations are.
-    fn check_resent(&mut self, known: &Known, record: &Record, request: &Asked, receipts: &[Receipt]) -> Verdict {
+    fn check_resent(&mut self, known: &Known, record: &Record, request: &OpenPublish, receipts: &[Receipt]) -> Verdict {
         if !receipts.iter().any(|receipt| matches!(receipt, Receipt::Inconsistent { .. })) {
             return Ok(());
         }

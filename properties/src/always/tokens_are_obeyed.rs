@@ -62,7 +62,7 @@ impl Observer for TokensAreObeyed {
             .and(Kinds::RECEIPTS)
             .and(Kinds::EVENTS)
             .and(Kinds::DELIVER)
-            .and(Kinds::HEARD)
+            .and(Kinds::FRAME_TO_BUS)
             .and(Kinds::SAID)
             .and(Kinds::COMMIT_DURABLE)
             .and(Kinds::DISCONNECTED)

@@ -11,12 +11,12 @@ use super::{
 use crate::{
     draw::{self, map::Edge},
     forgery::MARK,
-    survey::Survey,
+    survey::LogStatistics,
 };
 
 /// The page.
 pub fn show(context: &mut PageContext<'_>) -> Result<Html, PageError> {
-    let survey = Survey::of(context.log, &context.standing)?;
+    let survey = LogStatistics::of(context.log, &context.standing)?;
     let link = |name: &str| context.has_service(name).then(|| context.link(&["service", name]));
     let forged = context.log.scan().findings().unwrap_or_default().payments;
     // An edge is marked if it carries the first cause of a forged payment, and the survey has read that event.

@@ -15,7 +15,7 @@ use super::{
 use crate::{
     code::Services,
     site::RunningBus,
-    survey::{Handled, Survey},
+    survey::{HandlingCounts, LogStatistics},
 };
 
 /// At most this many lanes are listed.
@@ -34,7 +34,7 @@ pub(crate) fn show(
     let Some(service) = standing.services.iter().find(|service| service.name.as_str() == name) else {
         return Err(PageError::Missing(format!("there is no service {name:?} in this log")));
     };
-    let survey = Survey::of(context.log, &standing)?;
+    let survey = LogStatistics::of(context.log, &standing)?;
     let totals = survey.of_service(name);
     let lanes: Vec<_> = standing.lanes.iter().filter(|lane| lane.service == service.name).collect();
     // A lane may be parked at an event that is older than any that the survey has read.
@@ -42,9 +42,9 @@ pub(crate) fn show(
     for lane in lanes.iter().filter(|lane| lane.parked.is_some()).take(LANES_SHOWN) {
         parked_events.extend(context.log.first_open(lane)?);
     }
-    let unhandled = Handled::default();
+    let unhandled = HandlingCounts::default();
     let quantile =
-        |handled: &Handled, permille: usize| handled.quantile_us(permille).map_or_else(|| "–".to_owned(), span);
+        |handled: &HandlingCounts, permille: usize| handled.quantile_us(permille).map_or_else(|| "–".to_owned(), span);
     let body = html! {
         p.crumbs { "Service" }
         h1 { span.who { (crate::symbols::mark(&context.symbols.symbol(name))) (name) } }

@@ -77,7 +77,7 @@ export class Lanes {
   }
 
   dropAll(): void {
-    for (const { deliveries } of [...this.lanes.values()]) this.drop(deliveries[0]);
+    for (const { deliveries } of this.lanes.values()) this.drop(deliveries[0]);
   }
 
   async drained(): Promise<void> {

@@ -169,9 +169,9 @@ await test("a number that a step emits comes back as a number, and a stored one 
     step.schedule("Due", "k", numbers, { afterMs: 0 });
   });
   await fixture.answer(call, 200);
-  const about = (fixture.events.at(-1)?.data as Outcome).about;
+  const about = (fixture.events.at(-1)?.data as Outcome | undefined)?.about;
   assert.deepEqual([made?.data, about, (await fixture.advance(0))[0]?.data, await fixture.resultOf(() => numbers)], Array(4).fill(numbers));
-  assert.equal((call?.data as Requested).call.request.body, "[10000000000000000]");
+  assert.equal((call?.data as Requested | undefined)?.call.request.body, "[10000000000000000]");
   assert.equal(stored(new Decimal("10000000000000000")), 10n ** 16n);
 });
 

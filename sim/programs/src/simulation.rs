@@ -211,14 +211,13 @@ impl Simulation {
         self
     }
 
-    /// The kinds of faults; those that apply only to a bus are ignored. The default is [`Faults::swarm`] without a disk
+    /// The kinds of faults; those that apply only to a bus are ignored, unless they are [named](Faults::only). The default is [`Faults::swarm`] without a disk
     /// that is full or fails. A kind that is [left out](Faults::without) happens in no form.
     pub fn faults(mut self, faults: Faults) -> Self {
         self.without = faults.left_out().to_vec();
         self.definition.set_faults(faults);
         // Unlike a bus, a program always has a disk.
         self.definition.profile.disk_permille = 1_000;
-        self.definition.demands.faults.retain(|family| crate::can_meet(*family));
         self
     }
 

@@ -56,6 +56,7 @@ pub(super) fn write_reply(
                     Some((previous, statement)) if *previous == kind => statement,
                     other => &mut other.insert((kind, copy.prepare_cached(sql_for(kind)?).map_err(error::map)?)).1,
                 };
+                // Of the releases of rusqlite that users may link, only the latest binds a `ValueRef`.
                 let parameters: Result<Vec<_>, _> = columns.iter().copied().map(Value::try_from).collect();
                 let parameters = parameters.map_err(|error| error::map(error.into()))?;
                 statement.execute(params_from_iter(parameters)).map_err(error::map)?;

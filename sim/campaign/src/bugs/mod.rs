@@ -6,7 +6,7 @@
 //! | `save` | saving a failure that a command has found |
 //! | `earlier` | replaying saved bugs before a campaign |
 //! | `review` | which of them a campaign has found again |
-//! | `state` | those that do not fail |
+//! | `state` | the state of a finding |
 //! | `saved_run` | whether a replay is the run that was saved |
 //! | `saved_check` | whether the property that a bug has violated still exists |
 //! | `old_plan` | what runs for a plan of another revision |

@@ -136,11 +136,11 @@ pub fn run(
 /// Whether new trials of its route still show a bug. If they cannot tell, its plan is still worth keeping.
 fn is_found_again(terminal: &Terminal, base: &BugBase, bug: &KnownBug) -> anyhow::Result<bool> {
     match Rechecker::default().check(terminal, bug, &base.occurrence(bug).identity)? {
-        Recheck::Fails(now, _) => {
+        Recheck::Reproduced(now, _) => {
             terminal.aside(format_args!("a new trial still shows {}: {}", bug.id, Wording::of_occurrence(&now)));
             Ok(true)
         }
-        Recheck::Passes(standing) => {
+        Recheck::NotReproduced(standing) => {
             terminal.aside(format_args!("{}: {}", standing.state.word(), readable(&standing.reason)));
             standing.save_in(&base.path(bug));
             // An accepted finding still occurs.

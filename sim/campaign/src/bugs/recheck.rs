@@ -1,4 +1,6 @@
-//! Checks whether new trials of a route still show the finding of a saved trial, for `bugs rerun` and `bugs promote`.
+//! Decides whether a saved bug of a recorded test still occurs, for `bugs rerun` and `bugs promote`.
+//!
+//! It records the test again, once for each scenario and profile, and runs the trials that `retrial` picks until one shows the bug.
 
 use std::{
     collections::BTreeMap,
@@ -31,9 +33,9 @@ use crate::{
 
 /// Caches one recording and its trials per scenario and profile. An `Err` says why the recording failed.
 #[derive(Default)]
-pub(super) struct Rechecker(BTreeMap<(String, String), Result<TrialResults, String>>);
+pub(super) struct Rechecker(BTreeMap<(String, String), Result<RecordedTest, String>>);
 
-struct TrialResults {
+struct RecordedTest {
     fresh: FreshTrials,
     results: BTreeMap<u64, SeedResult>,
 }
@@ -41,9 +43,9 @@ struct TrialResults {
 /// What new trials show of a bug.
 pub(super) enum Recheck {
     /// The violation of a new trial, and its plan.
-    Fails(Box<Occurrence>, Box<Plan>),
-    /// No new trial fails. The bug is accepted, fixed or undecided.
-    Passes(Standing),
+    Reproduced(Box<Occurrence>, Box<Plan>),
+    /// No new trial shows it, or none could run. The bug is accepted, fixed or undecided.
+    NotReproduced(Standing),
 }
 
 impl Rechecker {
@@ -61,19 +63,22 @@ impl Rechecker {
         let key = (bug.scenario.clone(), bug.plan.profile.clone());
         let trials = self.0.entry(key).or_insert_with(|| {
             terminal.note("recording the test, to derive its trials anew");
-            TrialResults::record(terminal, bug).map_err(|error| error.to_string())
+            RecordedTest::record(terminal, bug).map_err(|error| error.to_string())
         });
         match trials {
             Ok(trials) => trials.check(terminal, bug, identity),
             Err(reason) => {
                 let reason = reason.lines().next().unwrap_or_default();
-                Ok(Recheck::Passes(Standing::new(State::Undecided, format!("cannot derive its trials anew: {reason}"))))
+                Ok(Recheck::NotReproduced(Standing::new(
+                    State::Undecided,
+                    format!("cannot derive its trials anew: {reason}"),
+                )))
             }
         }
     }
 }
 
-impl TrialResults {
+impl RecordedTest {
     fn record(terminal: &Terminal, bug: &KnownBug) -> anyhow::Result<Self> {
         let subject = Subject::parse(&bug.scenario)?;
         let usual = CampaignConfig::new(&subject, &bug.plan.profile, None, false)?;
@@ -88,11 +93,16 @@ impl TrialResults {
         let retrial = self.fresh.retrial(&bug.plan, identity)?;
         let (id, all, done) = (&bug.id, retrial.seeds.len(), AtomicUsize::new(0));
         let progress = || Some(format!("{id}: {}/{all} new trials", done.load(Ordering::Relaxed)));
-        Activity::show(terminal, &progress, |_| self.run(identity, &retrial, &done))
+        Activity::show(terminal, &progress, |_| self.run_until_reproduced(identity, &retrial, &done))
     }
 
     /// Runs the trials until one shows the bug, and counts them in `done`.
-    fn run(&mut self, identity: &Identity, retrial: &Retrial, done: &AtomicUsize) -> anyhow::Result<Recheck> {
+    fn run_until_reproduced(
+        &mut self,
+        identity: &Identity,
+        retrial: &Retrial,
+        done: &AtomicUsize,
+    ) -> anyhow::Result<Recheck> {
         let config = &self.fresh.config;
         let (runner, accepted) = (config.subject.runner()?, accepted::read_all(&config.subject)?);
         let (tester, mut tally) = (Tester::of(runner.scenario()), Tally::default());
@@ -103,11 +113,11 @@ impl TrialResults {
                 .or_insert_with(|| run_seed(config, &*runner, &tester, Seed(seed), &accepted, &|_| {}));
             // A code location that no trial sees any more may have been renamed, so a violation anywhere counts.
             let is_anywhere = identity.route.is_none() || retrial.unseen.is_some();
-            if let Some((now, plan)) = result.occurrence_in_plan()
-                && now.identity.property == identity.property
-                && (is_anywhere || identity.is_like(&now.identity))
+            if let Some((occurrence, plan)) = result.occurrence_in_plan()
+                && occurrence.identity.property == identity.property
+                && (is_anywhere || identity.is_like(&occurrence.identity))
             {
-                return Ok(Recheck::Fails(Box::new(now), Box::new(plan)));
+                return Ok(Recheck::Reproduced(Box::new(occurrence), Box::new(plan)));
             }
             tally.add(result.clone());
             done.fetch_add(1, Ordering::Relaxed);
@@ -115,7 +125,7 @@ impl TrialResults {
         if suite_of(config)?.is_in_doubt() {
             tally.gaps.extend([dacapo_harness::campaigns::extent::Extent::DOUBT.to_owned()]);
         }
-        Ok(Recheck::Passes(
+        Ok(Recheck::NotReproduced(
             match tally.accepted.iter().find(|(accepted_identity, _)| identity.is_like(accepted_identity)) {
                 Some((_, reason)) => Standing::new(State::Accepted, reason),
                 None => retrial.standing(identity, &tally),

@@ -240,18 +240,18 @@ fn rerun_bug(
         (.., RerunResult::Unjudged { message }) => Decision::passing(Standing::new(State::Undecided, message)),
         // Its plans pass. That proves nothing for a trial, so new trials decide.
         _ if is_trial && !changes.env_differs() => match rechecker.check(terminal, bug, &saved.identity)? {
-            Recheck::Fails(now, plan) => {
+            Recheck::Reproduced(now, plan) => {
                 save::renew(base, bug.clone(), &subject, &plan, &now);
                 let seen = Wording::of_occurrence(&now);
                 let summary = format!("{}: a new trial shows it, and is its plan now: {seen}", bad("not fixed"));
                 Decision::failing(&plan, Some(now.message), summary)
             }
-            Recheck::Passes(standing) if standing.state == State::Accepted => Decision::passing(standing),
-            Recheck::Passes(_) if is_hidden => {
+            Recheck::NotReproduced(standing) if standing.state == State::Accepted => Decision::passing(standing),
+            Recheck::NotReproduced(_) if is_hidden => {
                 Decision::passing(Standing::new(State::Undecided, "the other finding may hide it; settle that first"))
             }
             // The test may no longer send the very request that has failed.
-            Recheck::Passes(standing) => {
+            Recheck::NotReproduced(standing) => {
                 let by_timings = Decision::by_timings(terminal, &subject, &*runner, bug, &changes)?;
                 if by_timings.ending == Ending::Fails { by_timings } else { Decision::passing(standing) }
             }

@@ -19,7 +19,7 @@ use dacapo_terminal::{Terminal, Throttle, shell::quote as typed, stopwatch::Stop
 use super::{
     base::{
         Added, BugBase, KnownBug, Provenance as Origin,
-        saver::{FailureSaver, Kept},
+        saver::{FailureSaver, SaveOutcome},
     },
     fix_check,
 };
@@ -36,7 +36,7 @@ pub(crate) fn save_failure(
     result: &SeedResult,
     violated: &Violated,
     info: &CampaignInfo<'_>,
-) -> anyhow::Result<Kept> {
+) -> anyhow::Result<SaveOutcome> {
     let (subject, mut plan) = (info.subject, Plan::from_json(&violated.plan)?);
     // Each partition may have built its own images, so the plan is pinned to the local ones, with which it is shrunk.
     plan.pin_images(&subject.images());
@@ -54,7 +54,7 @@ pub(crate) fn save_failure(
             saver.shrink(&*runner, added, &run, &origin, &note_printer(terminal))
         })?
     } else {
-        Kept { added, otherwise: None }
+        SaveOutcome { added, otherwise: None }
     };
     // `otherwise` is a second bug, which shrinking has come across.
     kept.otherwise.iter().chain([&kept.added]).for_each(|added| print_bug(terminal, added));

@@ -22,7 +22,7 @@ use crate::{
         self,
         base::{
             Added,
-            saver::{FailureSaver, Kept},
+            saver::{FailureSaver, SaveOutcome},
             standing::Standing,
         },
         save, saved_run,
@@ -217,12 +217,12 @@ impl SavedFailure {
 fn examine(
     terminal: &Terminal,
     saver: &FailureSaver,
-    kept: Kept,
+    kept: SaveOutcome,
     (position, violated): (usize, &Violated),
     identity: Identity,
     info: &CampaignInfo<'_>,
 ) -> SavedFailure {
-    let Kept { added, otherwise: other_bug } = kept;
+    let SaveOutcome { added, otherwise: other_bug } = kept;
     let bug = &added.bug;
     let bugs_flag = bugs::bugs_flag(saver.directory());
     let run_smallest = || Ok(info.detailed_run(bug.smallest(), bug.engine, Thoroughness::Story)?.result.clone());

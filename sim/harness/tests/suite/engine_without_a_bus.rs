@@ -1,13 +1,15 @@
 //! Whoever carries plans out gets everything else: here an engine of counters, which are on no bus.
 
+use std::sync::LazyLock;
 use std::{collections::BTreeMap, time::Duration};
 
 use dacapo_core::{NodeName, ServiceName, Timestamp, trace::What};
 use dacapo_harness::{
     Carried, Engine, Family, Harm, Outcome, Plan, PlanError, Profile, RunOptions, Runner, ShrinkOptions, Trigger,
     basics::cast::{self, simulator::simulator},
+    campaigns::extent::Extent,
     campaigns::shrink::shrink,
-    entry::simulation::{Check, Demands, Environment, Faults, Seen, Shape, promise, seeds, situation},
+    entry::simulation::{Check, CheckError, Demands, Environment, Faults, Seen, Shape, promise, seeds, situation},
     runs::{
         engine::pending_operations::{Next, PendingOperations},
         recorder::Recorder,
@@ -151,23 +153,38 @@ fn a_seed_finds_what_a_crash_breaks_and_the_plan_is_shrunk_to_it() {
     assert_eq!((shrunk.plan.faults.len(), shrunk.plan.operations.len()), (1, 2), "{:?}", shrunk.plan);
 }
 
-#[test]
-fn a_check_without_faults_passes_and_reports_what_it_saw() {
-    let counters = counters();
-    let check = Check {
-        runner: &counters,
-        profile: &profile(Faults::calm()),
+static CALM: LazyLock<Profile> = LazyLock::new(|| profile(Faults::calm()));
+
+fn check_of(counters: &Counters) -> Check<'_> {
+    Check {
+        runner: counters,
+        profile: &CALM,
         change: &|_| {},
         engine_of: &|_| Engine::default(),
         demands: &counters.demands,
         shrink_within: Duration::ZERO,
-        extent: &|_, _| dacapo_harness::campaigns::extent::Extent::default(),
+        extent: &|_, _| Extent::default(),
         jobs: 1,
         twice: true,
         regressions: None,
         plans: None,
-    };
+    }
+}
+
+#[test]
+fn a_check_without_faults_passes_and_reports_what_it_saw() {
+    let counters = counters();
+    let check = check_of(&counters);
     let checked = check.run(seeds(3), Environment::default()).unwrap_or_else(|error| panic!("{error}"));
     assert_eq!((checked.seeds.len(), checked.refused, checked.events), (3, 0, 0));
     assert!(checked.succeeded > 100 && checked.met.count("a count of three") > 0, "{checked}");
+}
+
+#[test]
+fn a_recorded_test_without_a_trial_runs_no_seed_and_is_inconclusive() {
+    let counters = counters();
+    let extent = Extent { has_test: true, has_no_trial: true, ..Extent::default() };
+    let check = Check { extent: &|_, _| extent.clone(), ..check_of(&counters) };
+    let result = check.run(seeds(3), Environment::default());
+    assert!(matches!(result, Err(CheckError::Inconclusive { seeds: 0, .. })), "{result:?}");
 }

@@ -8,7 +8,7 @@ use crate::{
 
 /// A socket address that a program has passed.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Named {
+pub(crate) struct SocketAddress {
     /// The IPv4 address and the port.
     pub(crate) place: [u32; 2],
     /// The family in which the address is reached: [`SHORT`] for IPv4, IPv4-mapped addresses included, or [`LONG`] for IPv6.
@@ -19,7 +19,7 @@ pub(crate) struct Named {
 ///
 /// # Safety
 /// `address` is null or points to `length` readable bytes.
-pub(crate) unsafe fn named(address: usize, length: usize) -> Result<Named, isize> {
+pub(crate) unsafe fn named(address: usize, length: usize) -> Result<SocketAddress, isize> {
     const IPV4_BYTES: usize = size_of::<SockAddrIn>();
     if address == 0 || length < IPV4_BYTES {
         return Err(failed(errno::EINVAL));
@@ -31,7 +31,7 @@ pub(crate) unsafe fn named(address: usize, length: usize) -> Result<Named, isize
         match i32::from(v4.family) {
             abi::AF_INET => {
                 let place = [u32::from_be(v4.address), u32::from(u16::from_be(v4.port))];
-                Ok(Named { place, families: SHORT })
+                Ok(SocketAddress { place, families: SHORT })
             }
             // As in Linux, the last field may be missing: the 4 bytes of `scope`.
             abi::AF_INET6 if length >= size_of::<SockAddrIn6>() - 4 => {
@@ -47,7 +47,7 @@ pub(crate) unsafe fn named(address: usize, length: usize) -> Result<Named, isize
                     [0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0xff, 0xff, a, b, c, d] => (u32::from_be_bytes([a, b, c, d]), SHORT),
                     _ => return Err(failed(errno::ENETUNREACH)),
                 };
-                Ok(Named { place: [address, port], families })
+                Ok(SocketAddress { place: [address, port], families })
             }
             _ => Err(failed(errno::EAFNOSUPPORT)),
         }
@@ -77,7 +77,7 @@ pub(crate) const fn as_long(address: u32, families: u32) -> [u8; 16] {
 /// # Safety
 /// Unless one of them is null, `length` points to an aligned, writable `u32`, and `to` to as many writable bytes as
 /// that number says.
-pub(crate) unsafe fn tell_name(domain: u32, [address, port]: [u32; 2], families: u32, to: usize, length: usize) {
+pub(crate) unsafe fn write_address(domain: u32, [address, port]: [u32; 2], families: u32, to: usize, length: usize) {
     if to == 0 || length == 0 {
         return;
     }

@@ -5,7 +5,7 @@ use core::sync::atomic::Ordering::Relaxed;
 
 use crate::{
     abi::{self, IoVec, MsgHdr, POLLIN, errno, nr},
-    addresses::{self, Named},
+    addresses::{self, SocketAddress},
     message::{self, Refusal},
     names,
     raw::{self, Arguments, WOULD_WAIT, failed},
@@ -89,7 +89,7 @@ pub(crate) unsafe fn send(me: usize, fd: i32, socket: &Socket, message: &MsgHdr)
     } else {
         // SAFETY: `name` is not null, so the caller guarantees `name_len` readable bytes there.
         match unsafe { addresses::named(message.name as usize, message.name_len as usize) } {
-            Ok(Named { place, families }) => ([stamp.address, stamp.port], stamp.families) = (place, families),
+            Ok(SocketAddress { place, families }) => ([stamp.address, stamp.port], stamp.families) = (place, families),
             Err(error) => return error,
         }
     }
@@ -172,7 +172,7 @@ pub(crate) unsafe fn receive(me: usize, fd: i32, socket: &Socket, message: &mut 
         unsafe {
             let length = &raw mut message.name_len as usize;
             let name = message.name as usize;
-            addresses::tell_name(
+            addresses::write_address(
                 socket.domain(),
                 [stamp.address, stamp.port],
                 stamp.families,

@@ -71,7 +71,7 @@ pub(crate) unsafe fn load(auxv: &'static mut AuxVector, variables: *mut usize) -
     let mut buffer = [0; 256];
     let bias = program.map(page).inspect_err(|error| {
         // The program is on the host's own disk, whose real file system does not allow executing.
-        if *error == errno::EPERM && location.found == paths::Found::Own {
+        if *error == errno::EPERM && location.found == paths::PathTarget::Own {
             message::Message::DiskFailed(errno::EPERM as u32).send();
         }
     })?;

@@ -32,6 +32,7 @@ mod health;
 mod image_settings;
 mod images;
 mod installed;
+mod installed_mounts;
 mod keys;
 mod lenient;
 mod load;

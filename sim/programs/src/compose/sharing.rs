@@ -1,20 +1,25 @@
 //! Puts services that mount the same files on one machine, with one disk.
 //!
-//! Containers share exactly what both mount. Installed programs share the whole disk except for `/tmp`, and share no bind mount.
+//! Services that share a mount, directly or through others, form one group. An *installed* program runs from this machine's
+//! files, without an image. Containers share exactly what both mount. Installed programs share the whole
+//! disk except for `/tmp`, and share no bind mount.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    path::PathBuf,
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::{
+    ComposeError, Project, drivers,
+    installed_mounts::{check_targets, install},
+    mounts::Mount,
+    names,
+    service::Service,
 };
-
-use super::{ComposeError, Project, drivers, mounts::Mount, names, service::Service};
 use crate::{
-    program::{Program, ProgramSpec},
+    program::Program,
     root::{MountSource, below},
 };
 
 /// A mount, with the index of its service.
-type ServiceMount<'a> = (usize, &'a Mount);
+pub(super) type ServiceMount<'a> = (usize, &'a Mount);
 
 /// Assigns the programs of these services to their machines, and sets up the mounts of the installed ones.
 pub(super) fn join(services: &[Service], programs: &mut [Program], project: &mut Project) -> Result<(), ComposeError> {
@@ -49,9 +54,9 @@ pub(super) fn join(services: &[Service], programs: &mut [Program], project: &mut
     Ok(())
 }
 
-/// Gives one machine to all programs whose mounts share files. `machines[n]` is the program after which that of `n` is named.
+/// Gives one machine to all programs whose mounts share files. `group_of[n]` is the program after which the machine of `n` is named.
 fn set_machines(all: &[ServiceMount<'_>], programs: &mut [Program], project: &mut Project) {
-    let (mut machines, mut is_shared) = ((0..programs.len()).collect::<Vec<_>>(), vec![false; programs.len()]);
+    let (mut group_of, mut is_shared) = ((0..programs.len()).collect::<Vec<_>>(), vec![false; programs.len()]);
     let (mut copied, mut joined) = (BTreeSet::new(), BTreeSet::new());
     for (index, &(n, mount)) in all.iter().enumerate().filter(|(_, (_, mount))| !mount.is_secret) {
         for &(other, earlier) in
@@ -71,12 +76,12 @@ fn set_machines(all: &[ServiceMount<'_>], programs: &mut [Program], project: &mu
                 joined.extend(named);
             }
             (is_shared[n], is_shared[other]) = (true, true);
-            let (old, new) = (machines[n], machines[other]);
-            machines.iter_mut().filter(|machine| **machine == old).for_each(|machine| *machine = new);
+            let (merged, kept) = (group_of[n], group_of[other]);
+            group_of.iter_mut().filter(|group| **group == merged).for_each(|group| *group = kept);
         }
     }
     for n in (0..programs.len()).filter(|n| is_shared[*n]) {
-        programs[n].spec.shared_machine = Some(names::of_machine(&programs[machines[n]]));
+        programs[n].spec.shared_machine = Some(names::of_machine(&programs[group_of[n]]));
         programs[n].spec.has_own_tmp = true;
     }
     add_note(project, "binds that containers share, and of which an installed program has a copy", copied);
@@ -90,56 +95,5 @@ fn set_machines(all: &[ServiceMount<'_>], programs: &mut [Program], project: &mu
 fn add_note(project: &mut Project, what: &str, list: BTreeSet<String>) {
     if !list.is_empty() {
         project.notes.push(format!("{what}: {}", Vec::from_iter(list).join(", ")));
-    }
-}
-
-/// Installed programs of one machine cannot have different things at one path.
-fn check_targets(installed: &[ServiceMount<'_>], programs: &[Program]) -> Result<(), ComposeError> {
-    let mut first = BTreeMap::new();
-    for &(n, mount) in installed.iter().filter(|(_, mount)| !needs_table(mount)) {
-        let Some(machine) = &programs[n].spec.shared_machine else { continue };
-        let (other, source) = *first.entry((machine, &mount.target)).or_insert((n, &mount.spec.source));
-        if *source != mount.spec.source {
-            return Err(mount.field.error(format!(
-                "mounts something else at {} than `{}` does; services that share a volume have one disk, so use another \
-                 directory",
-                mount.target.display(),
-                programs[other].name()
-            )));
-        }
-    }
-    Ok(())
-}
-
-/// Whether an installed program needs an entry in its mount table for this: a tmpfs, or a subpath of a volume.
-fn needs_table(mount: &Mount) -> bool {
-    match &mount.spec.source {
-        MountSource::Volume(path) => path.iter().count() > 1,
-        source => *source == MountSource::Memory,
-    }
-}
-
-/// Sets up a mount for an installed program. A volume is stored where the first such program mounts it, which `homes` records.
-/// If another mounts it elsewhere, a symbolic link leads there.
-fn install(mount: &Mount, spec: &mut ProgramSpec, homes: &mut BTreeMap<PathBuf, PathBuf>, project: &mut Project) {
-    let target = mount.target.clone();
-    match &mount.spec.source {
-        _ if needs_table(mount) => {
-            // This mount replaces a stand-in's own volume.
-            spec.volumes.retain(|volume| *volume != target);
-            spec.mounts.push(crate::root::MountSpec::new(target, mount.spec.source.clone()));
-        }
-        MountSource::Text(text) => spec.files.push((target, text.clone().into())),
-        MountSource::Volume(name) => match homes.entry(name.clone()).or_insert_with(|| target.clone()) {
-            home if *home == target => spec.volumes.push(target),
-            home => spec.links.push((target, home.clone())),
-        },
-        MountSource::Bind(source) if source.exists() => {
-            spec.volumes.extend(source.is_dir().then(|| target.clone()));
-            spec.copies.push((target, source.clone()));
-            project.files.push(source.clone());
-        }
-        // As in Docker, a bind of what does not exist is an empty folder.
-        _ => spec.volumes.push(target),
     }
 }

@@ -70,3 +70,10 @@ fn a_crash_takes_what_is_in_memory_alone() {
     let failure = error.broken().expect("a promise is broken");
     assert_eq!((failure.plan.operations.len(), failure.plan.faults.len()), (1, 1), "{error}");
 }
+
+#[test]
+fn a_named_fault_that_programs_cannot_meet_is_inconclusive_as_with_the_command() {
+    let error =
+        notes().faults(Faults::only([Family::Delay, Family::CrashBus])).try_check(seeds(2)).expect_err("has no bus");
+    assert!(error.to_string().contains("no fault of the kind `crash-bus` ever began"), "{error}");
+}

@@ -69,7 +69,7 @@ pub(crate) struct FailureSaver {
 }
 
 /// The result of saving a failure.
-pub(crate) struct Kept {
+pub(crate) struct SaveOutcome {
     /// Its bug.
     pub(crate) added: Added,
     /// Set if a smaller plan violates the same property in another way. That may be another mistake, so it is a separate bug.
@@ -178,10 +178,10 @@ impl FailureSaver {
         run: &DetailedRun,
         origin: &dyn Fn() -> Provenance,
         note: &(dyn Fn(String) + Sync),
-    ) -> Result<Kept, BugBaseError> {
+    ) -> Result<SaveOutcome, BugBaseError> {
         self.has_shrunk = true;
         let Some((shrunk, other)) = self.find_smallest(runner, &added.bug, run, note)? else {
-            return Ok(Kept { added, otherwise: None });
+            return Ok(SaveOutcome { added, otherwise: None });
         };
         let (small, engine) = (Small { minimality: shrunk.minimality, plan: shrunk.plan }, added.bug.engine);
         added.bug.small = Some(small.clone());
@@ -196,7 +196,7 @@ impl FailureSaver {
                 None => self.add(None, other.plan, Some(small), (&violated, &occurrence), engine, origin)?,
             });
         }
-        Ok(Kept { added, otherwise })
+        Ok(SaveOutcome { added, otherwise })
     }
 
     /// Counts one more seed of a bug that was kept.

@@ -31,7 +31,7 @@ pub(crate) fn scenario(name: &str, file: &Path, subject: &Subject) -> anyhow::Re
     let excerpt = serde_json::from_str(&files::read(file, "the recorded requests")?).map_err(|error| {
         usage(format!("{} is no excerpt of a log: {error}; take it anew with `sim --from`", file.display()))
     })?;
-    Ok(Box::new(Recorded::new(intern(name), base_scenario(subject)?, excerpt).map_err(usage)?))
+    Ok(Box::new(RecordedScenario::new(intern(name), base_scenario(subject)?, excerpt).map_err(usage)?))
 }
 
 /// The scenario of `subject`, which needs no requests of its own.
@@ -41,13 +41,13 @@ pub fn base_scenario(subject: &Subject) -> anyhow::Result<Box<dyn Scenario>> {
 }
 
 /// A scenario whose own workload is replaced by the log and the requests of an excerpt.
-pub(crate) struct Recorded {
+pub(crate) struct RecordedScenario {
     name: &'static str,
     scenario: Box<dyn Scenario>,
     excerpt: Excerpt,
 }
 
-impl Recorded {
+impl RecordedScenario {
     /// Fails if the log breaks a property of the scenario before any run has begun.
     pub(crate) fn new(name: &'static str, scenario: Box<dyn Scenario>, excerpt: Excerpt) -> Result<Self, PastError> {
         let mut store = MemoryStore::new();
@@ -78,7 +78,7 @@ impl Recorded {
 }
 
 #[warn(clippy::missing_trait_methods, reason = "a default would hide what the scenario says")]
-impl Scenario for Recorded {
+impl Scenario for RecordedScenario {
     fn name(&self) -> &'static str {
         self.name
     }

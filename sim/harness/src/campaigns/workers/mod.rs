@@ -83,6 +83,14 @@ struct ThreadLink {
     sender: mpsc::Sender<Message>,
 }
 
+impl ThreadLink {
+    /// Returns a seed that was taken and not begun to the front of the queue.
+    fn put_back(&self, seed: u64) {
+        self.queue.state().waiting.push_front(seed);
+        self.queue.changed.notify_one();
+    }
+}
+
 impl Link for ThreadLink {
     fn next_seed(&self) -> Option<u64> {
         let mut state = self.queue.state();

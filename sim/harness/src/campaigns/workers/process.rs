@@ -59,6 +59,16 @@ struct Relay {
     launcher: Arc<Launcher>,
 }
 
+/// What a worker's process was when it ended.
+enum ProcessEnd {
+    /// It never got ready, or the campaign is over.
+    Unused,
+    /// It was idle, and never got this seed.
+    Idle(u64),
+    /// It was running this seed.
+    Busy(u64),
+}
+
 impl Relay {
     fn launch(&self) -> io::Result<UnixStream> {
         let mut state = self.link.queue.state();
@@ -74,18 +84,26 @@ impl Relay {
     fn run(&self, first: UnixStream) {
         let mut socket = Ok(first);
         loop {
-            let (lost_seed, reason) = match socket {
+            let (end, reason) = match socket {
                 Ok(socket) => {
-                    let lost_seed = self.serve(&socket);
+                    let end = self.serve(&socket);
                     drop(socket);
-                    (lost_seed, self.wait_for_exit())
+                    (end, self.wait_for_exit())
                 }
-                Err(error) => (None, format!("its worker process cannot be started: {error}")),
+                Err(error) => (ProcessEnd::Unused, format!("its worker process cannot be started: {error}")),
             };
-            // A worker that cannot start costs a seed too, so that the campaign ends.
-            let next_seed = || self.launcher.replaces.then(|| self.link.next_seed()).flatten();
-            let Some(seed) = lost_seed.or_else(next_seed) else { return };
-            self.link.send(Message::Done(SeedResult::harness(seed, self.launcher.engines.of(seed), reason)));
+            let fail = |seed| {
+                self.link.send(Message::Done(SeedResult::harness(seed, self.launcher.engines.of(seed), reason)));
+            };
+            match end {
+                ProcessEnd::Idle(seed) if self.launcher.replaces => self.link.put_back(seed),
+                ProcessEnd::Idle(seed) | ProcessEnd::Busy(seed) => fail(seed),
+                // A worker that cannot start costs a seed too, so that the campaign ends.
+                ProcessEnd::Unused => match self.launcher.replaces.then(|| self.link.next_seed()).flatten() {
+                    Some(seed) => fail(seed),
+                    None => return,
+                },
+            }
             if !self.launcher.replaces {
                 return;
             }
@@ -93,17 +111,20 @@ impl Relay {
         }
     }
 
-    /// Relays seeds and messages until either side ends. Returns the seed that the process had then.
-    fn serve(&self, mut socket: &UnixStream) -> Option<u64> {
+    /// Relays seeds and messages until either side ends.
+    fn serve(&self, mut socket: &UnixStream) -> ProcessEnd {
         let mut lines = BufReader::new(socket).lines();
-        writeln!(socket, "{}", self.launcher.setup).ok()?;
-        lines.next()?.ok().filter(|line| line == READY)?;
-        while let Some(seed) = self.link.next_seed() {
-            if writeln!(socket, "{seed}").is_err() || !self.relay_until_done(&mut lines) {
-                return Some(seed);
+        let is_ready = writeln!(socket, "{}", self.launcher.setup).is_ok()
+            && lines.next().is_some_and(|line| line.is_ok_and(|line| line == READY));
+        while is_ready && let Some(seed) = self.link.next_seed() {
+            if writeln!(socket, "{seed}").is_err() {
+                return ProcessEnd::Idle(seed);
+            }
+            if !self.relay_until_done(&mut lines) {
+                return ProcessEnd::Busy(seed);
             }
         }
-        None
+        ProcessEnd::Unused
     }
 
     /// Returns false if the process ends before its seed.
@@ -137,6 +158,9 @@ pub struct Connection {
 impl Connection {
     /// Reads the campaign's setup, and reports that this worker is ready, unless `accept` fails.
     pub fn open<T>(accept: impl FnOnce(&str) -> io::Result<T>) -> io::Result<(Self, T)> {
+        // A worker that is stopped would not see the socket close.
+        #[cfg(target_os = "linux")]
+        rustix::process::set_parent_process_death_signal(Some(rustix::process::Signal::KILL))?;
         let mut socket = UnixStream::from(io::stdin().as_fd().try_clone_to_owned()?);
         let mut lines = BufReader::new(socket.try_clone()?).lines();
         let setup = accept(&lines.next().ok_or(io::ErrorKind::UnexpectedEof)??)?;

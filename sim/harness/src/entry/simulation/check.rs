@@ -70,6 +70,9 @@ impl Check<'_> {
         let (which, demands_situations) = environment.choose(which);
         let mut goal = self.demands.goal(self.runner.scenario(), self.profile, self.engine_of);
         goal.is_sample = !demands_situations;
+        // A recorded test without a trial has no seed, whatever the environment asks for.
+        let has_no_trial = (self.extent)(&goal, &Tally::default()).has_no_trial;
+        let which = if has_no_trial { Which::Seeds(Vec::new()) } else { which };
         // In a partition of a check on many machines, this has the journal.
         let mut share = match (&which, environment.partition) {
             (Which::Seeds(seeds), Some(partition)) if seeds.len() > 1 => {
@@ -99,9 +102,7 @@ impl Check<'_> {
         let regressions = tally.chained.0;
         let ran = ran.and_then(|()| match which {
             Which::Plan(file) => runs.file(&file, &mut tally),
-            Which::Seeds(seeds) if seeds.is_empty() && !(self.extent)(&goal, &tally).has_no_trial => {
-                Err(SetupError::NoSeeds.into())
-            }
+            Which::Seeds(seeds) if seeds.is_empty() && !has_no_trial => Err(SetupError::NoSeeds.into()),
             Which::Seeds(seeds) => runs.seeds(&goal, seeds, share.as_mut(), &mut tally),
         });
         runs.end_workers();

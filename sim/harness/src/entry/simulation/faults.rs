@@ -64,7 +64,8 @@ impl Faults {
         Self::of(Profile::cluster())
     }
 
-    /// Only these kinds, each in every seed. A check in which one of them never begins is inconclusive.
+    /// Only these kinds, each in every seed. A check in which one of them never begins is inconclusive; with a recorded
+    /// test, only a strict one is.
     pub fn only(families: impl IntoIterator<Item = Family>) -> Self {
         let strength = Strength { count_min: 1, count_max: 4 };
         let families: BTreeMap<Family, Strength> = families.into_iter().map(|family| (family, strength)).collect();

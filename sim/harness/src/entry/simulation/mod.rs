@@ -19,6 +19,7 @@
 //! | `summary` | what a check prints |
 //! | `part` | a check on many machines |
 //! | `picture` | the run of a failure as a page |
+//! | `workflows` | saving the variants of the workflows of a check |
 //! | `save` | where the plans and pictures of failures are saved |
 
 mod alarm;

@@ -4,7 +4,6 @@
 //! | module | content |
 //! |---|---|
 //! | `violated` | the facts of a violation, and the extra runs that establish them |
-//! | `early` | printing a story before its report is complete |
 //! | `faults` | the faults that were involved, in words |
 //! | `difference` | two runs of one plan that differ, in words |
 //! | `warning` | what a campaign that passed has not tested, and the keys that it parked |

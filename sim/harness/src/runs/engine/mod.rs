@@ -17,6 +17,10 @@
 //! | [`clock`] | the clocks of hosts |
 //! | `deadlines` | faults that keep something waiting while time jumps |
 //! | [`waiting_timers`] | which timers for keys a run waits for |
+//! | `waits` | requests that wait for the log |
+//! | `wall_clocks` | shifts of all wall clocks together |
+//! | `forgettings`, `pauses` | the faults `person-forgotten` and `service-paused` |
+//! | `releases`, `update_parks_no_key` | rolling updates, and their property |
 //! | [`identity`] | what random draws depend on |
 
 pub mod asking;

@@ -1,4 +1,5 @@
-//! The measured frequencies of rare marks: those that fewer than a tenth of the runs of the bank scenario reach.
+//! How often runs of the bank reach each rare *mark*, a named situation that a campaign should reach. A campaign lacks a mark only
+//! if it had enough runs to expect it. In the table, `("disk", 40)` means one in 40 of the runs of the profile `disk` that can reach it.
 //!
 //! The figures are those of `runs` in `covered.json` after `dacapo sim --seeds 1000 --profile NAME --report DIR`,
 //! rounded up.
@@ -6,14 +7,16 @@
 /// The stated frequency of a mark in a profile: `n` means that one in `n` of the runs that can reach it does so.
 pub fn one_in(mark: &str, profile: &str) -> Option<u64> {
     let rows = FREQUENCIES.iter().filter(|(marks, _)| marks.contains(&mark));
-    rows.flat_map(|(_, by_profile)| *by_profile).find(|(name, _)| [profile, ANY].contains(name)).map(|(_, runs)| *runs)
+    rows.flat_map(|(_, by_profile)| *by_profile)
+        .find(|(name, _)| [profile, OTHERS].contains(name))
+        .map(|(_, runs)| *runs)
 }
 
 /// Matches every profile that is not listed before it.
-const ANY: &str = "";
+const OTHERS: &str = "";
 
 /// For a mark that none of the measured runs reached. It is an assumption, which a campaign of a million runs tests.
-const UNSEEN: u64 = 100_000;
+const IF_NEVER_SEEN: u64 = 100_000;
 
 type ByProfile = &'static [(&'static str, u64)];
 
@@ -32,26 +35,26 @@ const FREQUENCIES: &[(&[&str], ByProfile)] = &[
             "resumed",
             "throttled",
         ],
-        &[("soak", UNSEEN)],
+        &[("soak", IF_NEVER_SEEN)],
     ),
     (
         &["a rebuild that was cut short went on"],
-        &[("swarm", 40), ("process", 20), ("disk", 200), ("restore", 150), ("rot", 1_000), (ANY, UNSEEN)],
+        &[("swarm", 40), ("process", 20), ("disk", 200), ("restore", 150), ("rot", 1_000), (OTHERS, IF_NEVER_SEEN)],
     ),
-    (&["answered before the end"], &[(ANY, 7)]),
+    (&["answered before the end"], &[(OTHERS, 7)]),
     (
         &["backup cut short", "dawdler cut off", "former log forgotten", "migration cut short", "nonsense refused"],
-        &[(ANY, 2)],
+        &[(OTHERS, 2)],
     ),
-    (&["backup restored behind the log"], &[("disk", 100), (ANY, 500)]),
-    (&["commit_waited"], &[(ANY, UNSEEN)]),
-    (&["doubtful commit kept"], &[("disk", 8), (ANY, 30)]),
+    (&["backup restored behind the log"], &[("disk", 100), (OTHERS, 500)]),
+    (&["commit_waited"], &[(OTHERS, IF_NEVER_SEEN)]),
+    (&["doubtful commit kept"], &[("disk", 8), (OTHERS, 30)]),
     (
         &["duplicate", "duplicate receipt"],
         &[("cluster-loss", 12), ("lying-disk", 20), ("network", 50), ("restore", 40), ("rot", 20)],
     ),
-    (&["extended"], &[("disk", 40), (ANY, 20)]),
-    (&["handlers waited for answers to completions"], &[(ANY, UNSEEN)]),
+    (&["extended"], &[("disk", 40), (OTHERS, 20)]),
+    (&["handlers waited for answers to completions"], &[(OTHERS, IF_NEVER_SEEN)]),
     (
         &["lane_spilled"],
         &[
@@ -61,18 +64,18 @@ const FREQUENCIES: &[(&[&str], ByProfile)] = &[
             ("disk", 25),
             ("lying-disk", 50),
             ("rot", 70),
-            ("standard", UNSEEN),
-            (ANY, 20),
+            ("standard", IF_NEVER_SEEN),
+            (OTHERS, 20),
         ],
     ),
     // After a loss, the promise that counts this is not judged.
     (&["healed with a backlog"], &[("cluster", 16), ("cluster-loss", 700)]),
-    (&["late commit entered"], &[(ANY, 80)]),
+    (&["late commit entered"], &[(OTHERS, 80)]),
     (
         &["parked_by_disconnects"],
-        &[("cluster", UNSEEN), ("cluster-loss", UNSEEN), ("swarm", 20), ("standard", 40), (ANY, 150)],
+        &[("cluster", IF_NEVER_SEEN), ("cluster-loss", IF_NEVER_SEEN), ("swarm", 20), ("standard", 40), (OTHERS, 150)],
     ),
-    (&["rebuild_meets_live"], &[(ANY, 20)]),
+    (&["rebuild_meets_live"], &[(OTHERS, 20)]),
     (&["rebuilt"], &[("calm", 60), ("handling", 60), ("lying-disk", 40)]),
     (
         &["recovered with lanes behind", "recovered_with_lanes_behind"],
@@ -81,7 +84,7 @@ const FREQUENCIES: &[(&[&str], ByProfile)] = &[
     // Runs on a lying or rotting disk end at their first loss.
     (&["redelivered", "redelivery"], &[("lying-disk", 500), ("rot", 20)]),
     (&["instance_away"], &[("rot", 12)]),
-    (&["session_superseded"], &[("swarm", 12), ("network", 70), (ANY, 250)]),
+    (&["session_superseded"], &[("swarm", 12), ("network", 70), (OTHERS, 250)]),
     (&["spilled_lane_read"], &[("calm", 200), ("lying-disk", 20), ("rot", 30)]),
     // Something has to overflow for these, and that profile has room for everything.
     (
@@ -96,7 +99,7 @@ const FREQUENCIES: &[(&[&str], ByProfile)] = &[
             "slow reader cut off",
             "slow_lane_listed",
         ],
-        &[("standard", UNSEEN)],
+        &[("standard", IF_NEVER_SEEN)],
     ),
 ];
 
@@ -113,7 +116,7 @@ mod tests {
         let marks = marks();
         for (names, by_profile) in FREQUENCIES {
             assert!(names.iter().all(|name| marks.iter().any(|mark| mark.name == *name)), "{names:?}");
-            assert!(by_profile.iter().all(|(name, _)| *name == ANY || Profile::named(name).is_some()), "{names:?}");
+            assert!(by_profile.iter().all(|(name, _)| *name == OTHERS || Profile::named(name).is_some()), "{names:?}");
         }
         for mark in marks.iter().filter(|mark| matches!(mark.needs, Needs::Rare(_))) {
             assert!(one_in(mark.name, "of one's own").is_some(), "{}", mark.name);

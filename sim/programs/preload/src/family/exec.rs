@@ -8,7 +8,7 @@ use crate::{
     abi::{self, errno, nr},
     descriptors,
     files::{
-        paths::{self, Found, Last, PATH_MAX, Place},
+        paths::{self, Last, PATH_MAX, PathTarget, Place},
         permissions,
         system::{self, Mapping, done},
     },
@@ -129,7 +129,7 @@ pub(crate) fn executable(folder: i32, path: &[u8]) -> Result<Place, i32> {
         let length = paths::to_name(&mut text, length);
         place = paths::find(abi::AT_FDCWD, &text[..length], Last::Followed, false)?;
     }
-    if place.found == Found::Nothing {
+    if place.found == PathTarget::Nothing {
         return Err(errno::ENOENT);
     }
     permissions::check(&place, permissions::EXECUTE)?;

@@ -4,7 +4,7 @@ use core::net::Ipv4Addr;
 
 use super::{
     inodes, lower, made_up, marks,
-    paths::{self, Found, Last, Place},
+    paths::{self, Last, PathTarget, Place},
     pending,
     system::{self, Mapping},
 };
@@ -18,7 +18,7 @@ const HOSTS_BYTES_MAX: usize = 1 << 20;
 
 fn find(path: &str) -> Option<Place> {
     let place = lower::is_image().then(|| paths::find(abi::AT_FDCWD, path.as_bytes(), Last::Followed, false));
-    place?.ok().filter(|place| place.found == Found::Own)
+    place?.ok().filter(|place| place.found == PathTarget::Own)
 }
 
 /// Fills the files when the host starts, except for those over which the user has mounted something.

@@ -9,7 +9,7 @@ use super::{
     inodes, lower,
     machine::{disk, wall},
     made_up, marks, mounts, open, owners,
-    paths::{self, Found, Last, PATH_MAX, Place},
+    paths::{self, Last, PATH_MAX, PathTarget, Place},
     pending, permissions, processes, provided, real,
     system::{self, Status, done},
 };
@@ -71,7 +71,7 @@ fn adjust(status: &mut Status, subject: Subject<'_>, set_times: impl FnOnce(Opti
     status.set_mode(owner.mode);
     status.set_owner([owner.user, owner.group]);
     // `marks` stores a simulated inode number and times in each of the host's own files, and `told` reads them.
-    let layer = if place.is_some_and(|place| place.found == Found::Own) || marks::number(status).is_some() {
+    let layer = if place.is_some_and(|place| place.found == PathTarget::Own) || marks::number(status).is_some() {
         marks::told(status, set_times);
         Layer::Own
     } else if let Some((_, changed)) = lower::entry(status) {
@@ -101,7 +101,7 @@ fn adjust(status: &mut Status, subject: Subject<'_>, set_times: impl FnOnce(Opti
 
 /// `struct statx`, with named fields as far as they are adjusted.
 #[repr(C)]
-pub(crate) struct Extended {
+pub(crate) struct Statx {
     mask: u32,
     blksize: u32,
     attributes: u64,
@@ -131,7 +131,7 @@ pub(crate) unsafe fn extended(
     path: &[u8],
     flags: i32,
     mask: usize,
-    out: *mut Extended,
+    out: *mut Statx,
 ) -> Result<isize, i32> {
     /// `STATX_BASIC_STATS`: everything that `stat` reports too.
     const BASIC: usize = 0x7ff;
@@ -142,7 +142,7 @@ pub(crate) unsafe fn extended(
     };
     if path.is_empty() && flags & abi::AT_EMPTY_PATH != 0 {
         statx(folder, c"")?;
-        // SAFETY: `statx` has succeeded, so the kernel has filled all 256 bytes of an `Extended`. The caller guarantees
+        // SAFETY: `statx` has succeeded, so the kernel has filled all 256 bytes of an `Statx`. The caller guarantees
         // that `out` is aligned and not used by anything else.
         let out = unsafe { &mut *out };
         out.adjust(Subject::Open(folder), |read, changed| {
@@ -152,7 +152,7 @@ pub(crate) unsafe fn extended(
     }
     let place = find_existing(folder, path, flags)?;
     statx(abi::AT_FDCWD, &place.merged())?;
-    // SAFETY: `statx` has succeeded for the path, so the kernel has filled all 256 bytes of an `Extended`. The caller
+    // SAFETY: `statx` has succeeded for the path, so the kernel has filled all 256 bytes of an `Statx`. The caller
     // guarantees that `out` is aligned and not used by anything else.
     let out = unsafe { &mut *out };
     out.adjust(Subject::Path(&place), |read, changed| {
@@ -161,7 +161,7 @@ pub(crate) unsafe fn extended(
     Ok(0)
 }
 
-impl Extended {
+impl Statx {
     /// Adjusts the result, as for `stat`.
     fn adjust(&mut self, subject: Subject<'_>, set: impl FnOnce(Option<Timespec>, Timespec)) {
         // In `statx`, the nanoseconds have 32 bits, and the other 32 are reserved.
@@ -202,7 +202,7 @@ fn fast_status(folder: i32, path: &[u8]) -> Option<(Place, Status)> {
 fn find_existing(folder: i32, path: &[u8], flags: i32) -> Result<Place, i32> {
     let last = if flags & abi::AT_SYMLINK_NOFOLLOW != 0 { Last::Kept } else { Last::Followed };
     let place = paths::find(folder, path, last, false)?;
-    if place.found == Found::Nothing { Err(errno::ENOENT) } else { Ok(place) }
+    if place.found == PathTarget::Nothing { Err(errno::ENOENT) } else { Ok(place) }
 }
 
 /// `faccessat`. A host may write wherever it could in a container.
@@ -221,7 +221,7 @@ pub(crate) fn access(folder: i32, path: &[u8], what: i32) -> Result<isize, i32> 
     if let Some(file) = provided::File::at(place.name()) {
         return file.allows(what);
     }
-    let is_real = place.found == Found::Real && !place.is_system();
+    let is_real = place.found == PathTarget::Real && !place.is_system();
     let what = if is_real { what & !abi::W_OK } else { what };
     let file = place.merged();
     let arguments = [abi::AT_FDCWD as usize, file.as_ptr() as usize, what as usize, 0, 0, 0];
@@ -232,7 +232,7 @@ pub(crate) fn access(folder: i32, path: &[u8], what: i32) -> Result<isize, i32> 
 /// `readlinkat`
 pub(crate) fn read_link(folder: i32, path: &[u8], out: &mut [u8]) -> Result<isize, i32> {
     let place = find_existing(folder, path, abi::AT_SYMLINK_NOFOLLOW)?;
-    if place.found == Found::Real && !place.is_system() {
+    if place.found == PathTarget::Real && !place.is_system() {
         return done(place.read_lower_link(out));
     }
     if !place.is_system() {
@@ -284,7 +284,7 @@ pub(crate) fn watch(watcher: usize, path: &[u8], what: usize) -> Result<isize, i
     if !place.is_system() && system::status(&place.merged(), 0)?.is(abi::S_IFDIR) {
         open::own(&mut place)?;
     }
-    if place.found == Found::Own {
+    if place.found == PathTarget::Own {
         // Filling a file later would look like a change.
         pending::fill(&place.upper());
         pending::fill_inside(&mut place);

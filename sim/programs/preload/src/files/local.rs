@@ -6,7 +6,7 @@ use core::ffi::CStr;
 use super::{
     lower, marks,
     open::{prepare, record_creation},
-    paths::{self, Found, Last, Place},
+    paths::{self, Last, PathTarget, Place},
     permissions,
     system::{self, done},
 };
@@ -203,12 +203,12 @@ fn resolve(number: usize, path: &[u8]) -> Result<Place, i32> {
     let last = if number == nr::BIND { Last::Kept } else { Last::Followed };
     let mut place = paths::find(abi::AT_FDCWD, path, last, number == nr::BIND)?;
     match (number, place.found) {
-        (nr::BIND, Found::Nothing) => {
+        (nr::BIND, PathTarget::Nothing) => {
             permissions::may_change_name(&place)?;
             prepare(&mut place);
         }
         (nr::BIND, _) => return Err(errno::EADDRINUSE),
-        (_, Found::Own) => {}
+        (_, PathTarget::Own) => {}
         // The real machine's services are no part of a run.
         _ => return Err(errno::ENOENT),
     }

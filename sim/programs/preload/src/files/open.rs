@@ -11,7 +11,7 @@ use super::{
     known, lower,
     machine::{self, is_journaled, wall},
     made_up, marks, mounts, owners,
-    paths::{self, Found, Last, Place},
+    paths::{self, Last, PathTarget, Place},
     pending, permissions, processes, provided, real,
     system::{self, Status, done},
     translation::folder_of,
@@ -172,7 +172,7 @@ fn open_visible(folder: i32, path: &[u8], flags: i32, mode: u32) -> Result<isize
     }
     let last = if has(abi::O_NOFOLLOW) || is_exclusive { Last::Kept } else { Last::Followed };
     let mut place = paths::find(folder, path, last, has(abi::O_CREAT))?;
-    if place.found != Found::Own
+    if place.found != PathTarget::Own
         && let Some(fd) = made_up::open(place.name(), flags)
     {
         if fd >= 0 && made_up::is_random(place.name()) {
@@ -184,7 +184,7 @@ fn open_visible(folder: i32, path: &[u8], flags: i32, mode: u32) -> Result<isize
     if place.is_system() {
         return open_system(&place, flags, mode, writes);
     }
-    if place.found != Found::Nothing && (!is_exclusive || has(abi::O_TMPFILE)) {
+    if place.found != PathTarget::Nothing && (!is_exclusive || has(abi::O_TMPFILE)) {
         permissions::may_open(&place, flags)?;
     }
     if has(abi::O_TMPFILE) {
@@ -198,14 +198,14 @@ fn open_visible(folder: i32, path: &[u8], flags: i32, mode: u32) -> Result<isize
     }
     // `Real` is a file of the lower layer: the real machine or the image. It is copied before it is written to.
     match place.found {
-        Found::Nothing if has(abi::O_CREAT) && path.ends_with(b"/") => return Err(errno::EISDIR),
-        Found::Nothing if has(abi::O_CREAT) => return create(&mut place, flags, mode),
-        Found::Nothing => return Err(errno::ENOENT),
-        Found::Real if is_exclusive => return Err(errno::EEXIST),
-        Found::Real if !writes => return done(system::open(&place.lower(), flags & !abi::O_CREAT, 0)),
-        Found::Real if has(abi::O_PATH) => return done(system::open(&place.lower(), flags, 0)),
-        Found::Real => own(&mut place)?,
-        Found::Own => {}
+        PathTarget::Nothing if has(abi::O_CREAT) && path.ends_with(b"/") => return Err(errno::EISDIR),
+        PathTarget::Nothing if has(abi::O_CREAT) => return create(&mut place, flags, mode),
+        PathTarget::Nothing => return Err(errno::ENOENT),
+        PathTarget::Real if is_exclusive => return Err(errno::EEXIST),
+        PathTarget::Real if !writes => return done(system::open(&place.lower(), flags & !abi::O_CREAT, 0)),
+        PathTarget::Real if has(abi::O_PATH) => return done(system::open(&place.lower(), flags, 0)),
+        PathTarget::Real => own(&mut place)?,
+        PathTarget::Own => {}
     }
     if has(abi::O_PATH) {
         // It can be opened again through `/proc`.
@@ -358,9 +358,9 @@ fn open_system(place: &Place, flags: i32, mode: u32, writes: bool) -> Result<isi
     }
     let is_harmless = processes::of(path).is_some() || matches!(path, b"/dev/null" | b"/dev/zero" | b"/dev/full");
     if writes && !is_harmless {
-        return Err(if place.found == Found::Nothing { errno::ENOENT } else { errno::EACCES });
+        return Err(if place.found == PathTarget::Nothing { errno::ENOENT } else { errno::EACCES });
     }
-    if place.found == Found::Nothing {
+    if place.found == PathTarget::Nothing {
         return Err(errno::ENOENT);
     }
     let flags =
@@ -377,7 +377,7 @@ fn open_system(place: &Place, flags: i32, mode: u32, writes: bool) -> Result<isi
 /// Prepares for a new name: creates its folders on the host's disk, and removes a whiteout, the mark of a deleted file.
 pub(crate) fn prepare(place: &mut Place) {
     make_folders(place);
-    if place.found == Found::Nothing {
+    if place.found == PathTarget::Nothing {
         // Only a whiteout can be there.
         system::remove(&place.upper(), 0);
     }
@@ -411,9 +411,9 @@ fn make_folder(folder: &Place, lower: Option<&Status>) {
 /// Copies a file, folder or link from the lower layer to the host's own disk, unless it is there already.
 pub(crate) fn own(place: &mut Place) -> Result<(), i32> {
     match place.found {
-        Found::Own => return Ok(()),
-        Found::Nothing => return Err(errno::ENOENT),
-        Found::Real => {}
+        PathTarget::Own => return Ok(()),
+        PathTarget::Nothing => return Err(errno::ENOENT),
+        PathTarget::Real => {}
     }
     let status = system::status(&place.lower(), abi::AT_SYMLINK_NOFOLLOW)?;
     make_folders(place);
@@ -427,7 +427,7 @@ pub(crate) fn own(place: &mut Place) -> Result<(), i32> {
         }
         _ => return Err(errno::EACCES),
     }
-    place.found = Found::Own;
+    place.found = PathTarget::Own;
     Ok(())
 }
 

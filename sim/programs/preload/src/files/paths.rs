@@ -77,7 +77,7 @@ impl Text {
 
 /// What exists at a path.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Found {
+pub(crate) enum PathTarget {
     /// A file on the host's own disk.
     Own,
     /// A file of the real machine, or of the image.
@@ -93,7 +93,7 @@ pub(crate) struct Place {
     /// The length of the host's folder in `path`.
     root: usize,
     /// What exists at the path.
-    pub(crate) found: Found,
+    pub(crate) found: PathTarget,
 }
 
 impl Place {
@@ -126,7 +126,7 @@ impl Place {
     /// Returns the path of the file that the host sees there: its own, or else the lower one.
     #[inline]
     pub(crate) fn merged(&self) -> KernelPath {
-        KernelPath::in_layer(self.name(), self.found == Found::Own)
+        KernelPath::in_layer(self.name(), self.found == PathTarget::Own)
     }
 
     /// Returns the real status of that file. A link is not followed.
@@ -229,17 +229,19 @@ impl Place {
 
     /// Returns what exists at this path. For a link, also reads its target into `text`, and returns the target's length.
     /// One `readlink` for each layer tells all that: it fails with `EINVAL` for a file that exists and is no link.
-    fn inspect(&self, may_be_own: bool, text: &mut [u8]) -> Result<(Found, Option<usize>), i32> {
+    fn inspect(&self, may_be_own: bool, text: &mut [u8]) -> Result<(PathTarget, Option<usize>), i32> {
         let path = self.name();
         if may_be_own && !is_system(path) {
             let upper = self.upper();
             match system::read_link(&upper, text) {
-                length @ 0.. if text[..length as usize] == *DELETED.to_bytes() => return Ok((Found::Nothing, None)),
-                length @ 0.. => return Ok((Found::Own, Some(length as usize))),
+                length @ 0.. if text[..length as usize] == *DELETED.to_bytes() => {
+                    return Ok((PathTarget::Nothing, None));
+                }
+                length @ 0.. => return Ok((PathTarget::Own, Some(length as usize))),
                 result => match -result as i32 {
                     errno::EINVAL => {
                         pending::fill_folder(&upper);
-                        return Ok((Found::Own, None));
+                        return Ok((PathTarget::Own, None));
                     }
                     errno::ENOENT => {}
                     error => return Err(error),
@@ -247,15 +249,15 @@ impl Place {
             }
         }
         if hides_lower(path) || path == DOCKER_MARKER || (path == TIME_ZONE_FILE && linux::rules().hides_time_zone) {
-            return Ok((Found::Nothing, None));
+            return Ok((PathTarget::Nothing, None));
         }
         match self.read_lower_link(text) {
-            length @ 0.. => Ok((Found::Real, Some(length as usize))),
+            length @ 0.. => Ok((PathTarget::Real, Some(length as usize))),
             result => match -result as i32 {
-                errno::EINVAL => Ok((Found::Real, None)),
+                errno::EINVAL => Ok((PathTarget::Real, None)),
                 // The host may have a folder where the real machine has a file.
                 errno::ENOTDIR if !may_be_own => Err(errno::ENOTDIR),
-                errno::ENOENT | errno::ENOTDIR => Ok((Found::Nothing, None)),
+                errno::ENOENT | errno::ENOTDIR => Ok((PathTarget::Nothing, None)),
                 error => Err(error),
             },
         }
@@ -341,7 +343,7 @@ fn walk(folder: i32, path: &[u8], last: Last, makes: Option<bool>) -> Result<Pla
     if path.is_empty() {
         return Err(errno::ENOENT);
     }
-    let mut place = Place { path: Text::new(), root: root().len(), found: Found::Real };
+    let mut place = Place { path: Text::new(), root: root().len(), found: PathTarget::Real };
     place.path.push(root())?;
     let mut rest = Rest::new(path)?;
     if path[0] != b'/' {
@@ -385,16 +387,16 @@ fn walk(folder: i32, path: &[u8], last: Last, makes: Option<bool>) -> Result<Pla
         let (found, link) = place.inspect(may_be_own, &mut rest.bytes[..at])?;
         (place.found, is_inspected) = (found, true);
         // `/dev` is the system's, and `/dev/shm` in it the host's.
-        may_be_own = found == Found::Own || place.name() == b"/dev";
+        may_be_own = found == PathTarget::Own || place.name() == b"/dev";
         // The target of a system link, such as a pipe, may have no path.
         let has_path =
             !place.is_system() || matches!(processes::of(place.name()), Some((_, b"/exe" | b"/cwd" | b"/root")));
         let keeps_last_link = ahead == Ahead::Nothing && (last == Last::Kept || !has_path);
         let keeps_link = keeps_last_link || place.name() == b"/proc/self";
         // Any other name is only a folder on the way.
-        let is_input = link.is_some() || found == Found::Nothing || ahead != Ahead::Names;
+        let is_input = link.is_some() || found == PathTarget::Nothing || ahead != Ahead::Names;
         if life().audit.reports_inputs.get()
-            && found != Found::Own
+            && found != PathTarget::Own
             && !lower::is_image()
             && !place.is_system()
             && is_input
@@ -414,7 +416,7 @@ fn walk(folder: i32, path: &[u8], last: Last, makes: Option<bool>) -> Result<Pla
             }
             (may_be_own, is_inspected) = (true, false);
             rest.follow(length)?;
-        } else if found == Found::Nothing && ahead == Ahead::Names {
+        } else if found == PathTarget::Nothing && ahead == Ahead::Names {
             if !(makes.is_some_and(|reports| may_appear(place.name(), reports))) {
                 return Err(errno::ENOENT);
             }
@@ -426,12 +428,12 @@ fn walk(folder: i32, path: &[u8], last: Last, makes: Option<bool>) -> Result<Pla
     if place.path.length == place.root {
         place.path.push(b"/")?;
         if lower::is_image() {
-            place.found = Found::Own;
+            place.found = PathTarget::Own;
         }
     } else if !is_inspected {
         place.found = place.inspect(true, &mut [0; 1])?.0;
     } else if path.ends_with(b"/")
-        && place.found != Found::Nothing
+        && place.found != PathTarget::Nothing
         && !system::status(&place.merged(), 0)?.is(abi::S_IFDIR)
     {
         return Err(errno::ENOTDIR);
@@ -449,7 +451,7 @@ fn walk(folder: i32, path: &[u8], last: Last, makes: Option<bool>) -> Result<Pla
 
 /// Resolves a path without a system call, if its folder is cached as the host's own. It assumes that the last name is no link.
 pub(crate) fn guess(folder: i32, path: &[u8]) -> Option<Place> {
-    let mut place = Place { path: Text::new(), root: root().len(), found: Found::Own };
+    let mut place = Place { path: Text::new(), root: root().len(), found: PathTarget::Own };
     place.path.push(root()).ok()?;
     if *path.first()? != b'/' {
         let mut text = [0; PATH_MAX];

@@ -3,7 +3,7 @@
 use super::{
     lower, mounts,
     owners::{self, Owner},
-    paths::{self, Found, PATH_MAX, Place},
+    paths::{self, PATH_MAX, PathTarget, Place},
     system::{self, Status},
     translation::{KernelPath, folder_of, to_name_of},
 };
@@ -65,7 +65,7 @@ pub(super) fn may_open(place: &Place, flags: i32) -> Result<(), i32> {
 
 /// Checks that a name may be created, or removed from the file that has it.
 pub(super) fn may_change_name(place: &Place) -> Result<(), i32> {
-    let (folder, exists) = (folder_of(place.name()), place.found != Found::Nothing);
+    let (folder, exists) = (folder_of(place.name()), place.found != PathTarget::Nothing);
     check_writable(folder)?;
     if let Some(folder) = are_checked().then(|| owner_at(folder)).flatten() {
         allows(folder, WRITE | EXECUTE)?;

@@ -8,7 +8,7 @@ use super::{
     journal::{DURABLE, REPLACES, TOGETHER},
     known, listing, lower, machine, marks, mounts,
     open::{link, named, own, prepare, record_creation},
-    paths::{self, DELETED, Found, Last, Place},
+    paths::{self, DELETED, Last, PathTarget, Place},
     pending, permissions,
     system::{self, done},
     translation::folder_of,
@@ -80,8 +80,8 @@ pub(crate) fn link_also(folder: i32, path: &[u8], new_folder: i32, new: &[u8], f
 pub(crate) fn remove(folder: i32, path: &[u8], flags: i32) -> Result<isize, i32> {
     let mut place = find_removable(folder, path)?;
     permissions::may_change_name(&place)?;
-    // `Found::Real` and `has_real` mean the lower layer. `own` copies a file up from there, and `named` journals a name.
-    let has_real = place.found == Found::Real || place.has_real();
+    // `PathTarget::Real` and `has_real` mean the lower layer. `own` copies a file up from there, and `named` journals a name.
+    let has_real = place.found == PathTarget::Real || place.has_real();
     let status = place.status()?;
     let is_folder = status.is(abi::S_IFDIR);
     match (is_folder, flags & abi::AT_REMOVEDIR != 0) {
@@ -93,7 +93,7 @@ pub(crate) fn remove(folder: i32, path: &[u8], flags: i32) -> Result<isize, i32>
     if is_folder {
         known::forget();
     }
-    if place.found == Found::Own {
+    if place.found == PathTarget::Own {
         if is_folder {
             remove_whiteouts(&mut place);
         }
@@ -113,12 +113,12 @@ pub(crate) fn rename(folder: i32, old: &[u8], new_folder: i32, new: &[u8], flags
     if to.is_system() || crosses_mounts(&from, &to) {
         return Err(errno::EXDEV);
     }
-    if flags & abi::RENAME_NOREPLACE != 0 && to.found != Found::Nothing {
+    if flags & abi::RENAME_NOREPLACE != 0 && to.found != PathTarget::Nothing {
         return Err(errno::EEXIST);
     }
     permissions::may_change_name(&from)?;
     permissions::may_change_name(&to)?;
-    let has_real = from.found == Found::Real || from.has_real();
+    let has_real = from.found == PathTarget::Real || from.has_real();
     let is_folder = from.status()?.is(abi::S_IFDIR);
     // Programs then copy the files one by one, as they do for folders in a container's lower layers.
     if is_folder && (has_real || mounts::is_busy(from.name())) {
@@ -137,9 +137,9 @@ pub(crate) fn rename(folder: i32, old: &[u8], new_folder: i32, new: &[u8], flags
     }
     let file = file_number(&from);
     match to.found {
-        Found::Nothing => prepare(&mut to),
-        Found::Own if file_number(&to) == file => return Ok(0),
-        Found::Own | Found::Real => {
+        PathTarget::Nothing => prepare(&mut to),
+        PathTarget::Own if file_number(&to) == file => return Ok(0),
+        PathTarget::Own | PathTarget::Real => {
             let target_is_folder = to.status()?.is(abi::S_IFDIR);
             match (is_folder, target_is_folder) {
                 (false, true) => return Err(errno::EISDIR),
@@ -154,7 +154,7 @@ pub(crate) fn rename(folder: i32, old: &[u8], new_folder: i32, new: &[u8], flags
     let freed = space_freed_by(&to);
     done(system::name_also(nr::RENAMEAT2, &from.upper(), &to.upper(), flags))?;
     machine::free_space(freed);
-    named(&to, file, 0, if to.found == Found::Nothing { 0 } else { REPLACES });
+    named(&to, file, 0, if to.found == PathTarget::Nothing { 0 } else { REPLACES });
     hide(&mut from, has_real, TOGETHER)?;
     if is_folder {
         hide_real(&mut to);
@@ -193,7 +193,7 @@ fn file_number(place: &Place) -> u32 {
 fn find_removable(folder: i32, path: &[u8]) -> Result<Place, i32> {
     let place = paths::find(folder, path, Last::Kept, false)?;
     match place.found {
-        Found::Nothing => Err(errno::ENOENT),
+        PathTarget::Nothing => Err(errno::ENOENT),
         _ if place.is_system() => Err(errno::EPERM),
         _ => Ok(place),
     }
@@ -205,7 +205,7 @@ fn new_name(folder: i32, path: &[u8]) -> Result<Place, i32> {
 }
 
 fn claim_unused(mut place: Place) -> Result<Place, i32> {
-    if place.found != Found::Nothing {
+    if place.found != PathTarget::Nothing {
         return Err(errno::EEXIST);
     }
     if place.is_system() {
@@ -219,7 +219,7 @@ fn claim_unused(mut place: Place) -> Result<Place, i32> {
 /// Records that nothing is at this place any more. If the lower layer has something there, adds a whiteout.
 fn hide(place: &mut Place, has_real: bool, flags: u64) -> Result<(), i32> {
     if has_real {
-        place.found = Found::Nothing;
+        place.found = PathTarget::Nothing;
         prepare(place);
         link(place, DELETED, flags)?;
     } else {

@@ -16,7 +16,7 @@ use self::{
 };
 use crate::{
     abi::{self, POLLIN, POLLOUT, errno, nr},
-    addresses::{LOOPBACK, Named, is_group, is_loopback, named, tell_name},
+    addresses::{LOOPBACK, SocketAddress, is_group, is_loopback, named, write_address},
     datagrams,
     descriptors::kind::netlink,
     linux,
@@ -149,7 +149,7 @@ impl Socket {
     }
 
     /// Sets the peer, and gives the socket an address and a port unless it has them. Returns whether the port is new.
-    pub(crate) fn has_peer(&self, Named { place, families }: Named) -> bool {
+    pub(crate) fn has_peer(&self, SocketAddress { place, families }: SocketAddress) -> bool {
         self.peer_family.store(families, Relaxed);
         if self.own[0].load(Relaxed) == 0 {
             self.own[0].store(if is_loopback(place[0]) { LOOPBACK } else { own_address() }, Relaxed);
@@ -254,7 +254,7 @@ pub(crate) unsafe fn bind(me: usize, arguments: Arguments) -> isize {
         return unsafe { raw::call(nr::BIND, arguments) };
     };
     // SAFETY: the caller guarantees that the second argument has as many readable bytes as the third says.
-    let Named { place: [address, port], .. } = match unsafe { named(arguments[1], arguments[2]) } {
+    let SocketAddress { place: [address, port], .. } = match unsafe { named(arguments[1], arguments[2]) } {
         Ok(name) => name,
         Err(error) => return error,
     };
@@ -516,7 +516,7 @@ pub(crate) unsafe fn accept(me: usize, arguments: Arguments, flags: i32) -> isiz
                 socket.peer[1].store(caller.port, Relaxed);
                 // SAFETY: the caller guarantees a null address, or a `u32` with the size of the address's buffer.
                 unsafe {
-                    tell_name(
+                    write_address(
                         socket.domain(),
                         [caller.address, caller.port],
                         caller.families,
@@ -557,7 +557,7 @@ pub(crate) unsafe fn name(number: usize, arguments: Arguments) -> isize {
     }
     let name = if wants_peer { &socket.peer } else { &socket.own }.each_ref().map(|part| part.load(Relaxed));
     // SAFETY: the caller guarantees a `u32` at the third argument, and that many writable bytes at the second.
-    unsafe { tell_name(socket.domain(), name, socket.peer_family.load(Relaxed), arguments[1], arguments[2]) };
+    unsafe { write_address(socket.domain(), name, socket.peer_family.load(Relaxed), arguments[1], arguments[2]) };
     0
 }
 

@@ -1,5 +1,7 @@
 //! The scheduler: waiting, waking, and choosing who gets the turn next. That is another thread of the process, or else
 //! another process of the host, or else the supervisor.
+//!
+//! Of the threads that are ready, that with the lowest *rank* runs. A rank is drawn from the seed; 0 means that it is not drawn yet.
 
 use core::sync::atomic::Ordering::Relaxed;
 

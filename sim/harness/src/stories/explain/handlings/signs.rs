@@ -1,4 +1,5 @@
 //! Finds the handlings that caused a violation (the *suspects*), and decides whether a mistake is named. No verdict depends on it.
+//! A *handling* is a service's processing of one event.
 //!
 //! * If the violation's message quotes a handler's error, that handling is the suspect.
 //! * If an event violates, its producer is. Otherwise the *dead ends* are: the handlings since the id's last event that had no
