@@ -120,6 +120,7 @@ impl StoreReader {
     }
 
     /// Fails for a backup whose personal values are in a separate file.
+    #[cfg(feature = "forks")]
     pub(crate) fn check_has_values(&self) -> Result<(), StoreError> {
         match &self.store {
             AnyReader::File(reader) => reader.check_has_values(),
@@ -129,6 +130,7 @@ impl StoreReader {
     }
 
     /// Fails for a backup whose recorded requests are in a file that is missing.
+    #[cfg(feature = "forks")]
     pub(crate) fn check_has_requests(&self) -> Result<(), StoreError> {
         match &self.store {
             AnyReader::File(reader) => reader.check_has_requests(),
@@ -156,6 +158,7 @@ impl StoreReader {
     }
 
     /// See [`mode`].
+    #[cfg(feature = "forks")]
     pub(crate) fn mode(&self) -> u32 {
         match &self.store {
             AnyReader::File(reader) => reader.path().map_or(0o666, mode),

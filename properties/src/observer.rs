@@ -129,7 +129,7 @@ mod tests {
             assert_eq!(promise.source, written, "{}", promise.name);
             let file = source.join(folder).join(promise.name).with_extension("rs");
             let text = fs::read_to_string(&file).unwrap_or_else(|error| panic!("{}: {error}", file.display()));
-            assert!(text.contains("pub const PROMISE: Promise"), "{}", file.display());
+            assert!(text.contains("const PROMISE: Promise"), "{}", file.display());
             assert!(promise.sentence.split_whitespace().count() > 5, "{} has a sentence", promise.name);
         }
     }

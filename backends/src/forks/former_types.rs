@@ -4,48 +4,12 @@
 use std::collections::BTreeMap;
 
 use dacapo_core::{
-    Event, EventType, Position,
+    EventType, Position,
     store::{ServiceRecord, StoreError, Taken},
-    wire::Start,
 };
 
 use super::Source;
 use crate::types_changed::{Change, TYPES_CHANGED};
-
-impl Change {
-    pub(crate) fn parse(event: &Event) -> Self {
-        event.data.to().unwrap_or_default()
-    }
-
-    /// Applies this change, which is at position `at`. Both maps give the position after which the service takes each type.
-    pub(crate) fn applied_to(
-        &self,
-        before: &BTreeMap<EventType, Position>,
-        at: Position,
-    ) -> BTreeMap<EventType, Position> {
-        let since = |it| before.get(it).copied().unwrap_or_else(|| self.since(at));
-        self.types.iter().map(|it| (it.clone(), if self.rewinds(it) { Position::ZERO } else { since(it) })).collect()
-    }
-
-    /// The types that the service takes after this change, and those that it has given up.
-    pub(crate) fn into_named_types(self) -> impl Iterator<Item = EventType> {
-        self.types.into_iter().chain(self.given_up)
-    }
-
-    fn rewinds(&self, event_type: &EventType) -> bool {
-        self.from_beginning.iter().flatten().any(|it| it == event_type)
-    }
-
-    /// The position after which the added types are delivered, if this change is at `position`.
-    pub(crate) fn since(&self, position: Position) -> Position {
-        if self.start == Start::Beginning && self.from_beginning.is_none() {
-            Position::ZERO
-        } else {
-            // The position just before the change.
-            Position(position.0 - 1)
-        }
-    }
-}
 
 /// The types that the service took at position `at`. `None` if it was not registered yet.
 pub(super) fn types_at(

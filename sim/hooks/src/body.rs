@@ -8,7 +8,7 @@ use std::{
     fmt,
     pin::Pin,
     sync::{Arc, Mutex, MutexGuard, PoisonError},
-    task::{Context, Poll, Wake, Waker, ready},
+    task::{Context, Poll, Waker, ready},
 };
 
 use bytes::Bytes;
@@ -38,10 +38,11 @@ impl<B: Body<Data = Bytes>> RecordedBody<B> {
     /// Returns a copy of what is ready, which grows as the rest is read.
     pub(crate) fn start_copy(&mut self) -> BodyCopy {
         let copy = self.copy.insert(BodyCopy::default()).clone();
-        let waker = Waker::from(Arc::new(NoWaker));
+        // Reading ahead needs no wake-up: the body's real reader polls it again.
+        let waker = Waker::noop();
         while self.ahead.len() < FRAMES_AHEAD_MAX && !copy.is_too_large() && !matches!(self.ahead.back(), Some(Err(_)))
         {
-            let Poll::Ready(Some(frame)) = self.poll_rest(&mut Context::from_waker(&waker)) else { break };
+            let Poll::Ready(Some(frame)) = self.poll_rest(&mut Context::from_waker(waker)) else { break };
             self.ahead.push_back(frame);
         }
         copy
@@ -126,11 +127,4 @@ impl BodyCopy {
     fn bytes(&self) -> MutexGuard<'_, Vec<u8>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
-}
-
-/// Reading ahead needs no wake-up: the body's real reader polls it again.
-struct NoWaker;
-
-impl Wake for NoWaker {
-    fn wake(self: Arc<Self>) {}
 }

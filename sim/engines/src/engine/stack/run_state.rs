@@ -38,6 +38,7 @@ use dacapo_harness::{
     },
 };
 use dacapo_properties::{Scenario, Violation};
+#[cfg(feature = "turmoil")]
 use futures_util::FutureExt as _;
 use tokio::{sync::Notify, time::Instant};
 
@@ -363,6 +364,7 @@ impl RunState {
     }
 
     /// Whether something has woken the engine since it last asked or slept.
+    #[cfg(feature = "turmoil")]
     pub(crate) fn take_engine_wake_up(&self) -> bool {
         self.engine_waker.notified().now_or_never().is_some()
     }
@@ -382,6 +384,7 @@ impl RunState {
     }
 
     /// The names of the hosts, by their ids.
+    #[cfg(feature = "turmoil")]
     pub(crate) fn names(&self) -> &[NodeName] {
         &self.names
     }

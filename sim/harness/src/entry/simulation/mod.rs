@@ -45,6 +45,7 @@ mod which;
 mod workers;
 mod workflows;
 
+#[cfg(feature = "lua")]
 pub(crate) use self::seen::Eye;
 pub use {
     self::check::Check,
