@@ -17,7 +17,7 @@ use dacapo_service::{
 ///
 /// ```no_run
 /// # fn test(accounts: impl dacapo_service::Service) {
-/// crate::Rehearsal::of(accounts).on("prod.db").accept("ConfirmedDebit: fee 0 → 3").check();
+/// dacapo_sim::Rehearsal::of(accounts).on("prod.db").accept("ConfirmedDebit: fee 0 → 3").check();
 /// # }
 /// ```
 #[derive(Debug, Clone)]

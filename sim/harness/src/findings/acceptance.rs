@@ -28,7 +28,7 @@ const KINDS_MAX: usize = 3;
 /// failure prints the acceptance that fits it.
 ///
 /// ```
-/// # use super::acceptance::Acceptance;
+/// # use dacapo_harness::findings::acceptance::Acceptance;
 /// let known = Acceptance::new("orders_stay", "order * is gone", "the cache syncs once a second").after("power-cut of cache");
 /// ```
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]

@@ -107,7 +107,7 @@ pub struct ComposeError(String);
 /// use dacapo_programs::{Compose, prelude::*};
 ///
 /// Simulation::of_compose(&Compose::read(["compose.yaml"])?).check(seeds(20));
-/// # Ok::<(), crate::ComposeError>(())
+/// # Ok::<(), dacapo_programs::ComposeError>(())
 /// ```
 #[derive(Debug, Clone)]
 pub struct Compose {

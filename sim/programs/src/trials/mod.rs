@@ -35,7 +35,7 @@ pub(crate) use crate::engine::Engine as TrialRunner;
 /// Simulation::of_compose(&Compose::read(["compose.yaml"])?)
 ///     .test(Test::new("pytest e2e").read("POST /report").ignore("invoice_number"))
 ///     .check(seeds(1_000));
-/// # Ok::<(), crate::ComposeError>(())
+/// # Ok::<(), dacapo_programs::ComposeError>(())
 /// ```
 #[derive(Debug, Clone, Default)]
 #[non_exhaustive]
