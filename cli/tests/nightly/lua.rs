@@ -14,6 +14,7 @@ fn a_bug_is_reported_in_folders_with_spaces_and_where_nothing_can_be_saved() {
     let script = shop.join("services/shop.lua");
     let text = fs::read_to_string(&script).expect("is there");
     let wrong = text.replace("\"shelf-\" .. args.id, false,", "\"shelf-\" .. args.id, true,");
+    let wrong = wrong.replace("redis:get(", "redis:get_unguarded(");
     fs::write(&script, wrong).expect("can be written");
 
     // Each command that is printed works as it stands, also for folders with spaces.
