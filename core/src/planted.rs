@@ -86,6 +86,7 @@ bugs! {
     EarlierForgettingMissed = "earlier-forgetting-missed": "an instance that was away during two forgettings obeys only the later one";
     RequestExpiresEarly = "request-expires-early": "a recorded request expires together with an older one, before its time";
     ExpiredRequestSucceeds = "expired-request-succeeds": "a request under the key of an expired one gets the first one's status";
+    TornRead = "torn-read": "a response is made of states that were read before and after a commit";
 }
 
 impl std::fmt::Display for Bug {

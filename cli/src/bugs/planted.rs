@@ -181,6 +181,7 @@ fn scenario_for(bug: Bug) -> &'static str {
         Bug::OwnedLanesFirst | Bug::LanesReadAhead | Bug::TimerOutlivesCancel | Bug::TimerFiresEarly => {
             dacapo_campaign::subject::built_in::subscriptions::NAME
         }
+        Bug::TornRead => dacapo_campaign::subject::built_in::totals::NAME,
         _ => "bank",
     }
 }

@@ -101,6 +101,7 @@ const IN_SCENARIOS: &[(Bug, &str, &str)] = &[
     (Bug::EarlierForgettingMissed, "bank", "forgetting_is_obeyed"),
     (Bug::RequestExpiresEarly, "bank", "requests_expire"),
     (Bug::ExpiredRequestSucceeds, "bank", "requests_expire"),
+    (Bug::TornRead, "totals", "total_is_zero"),
     (Bug::OwnedLanesFirst, "subscriptions", "delivery_is_fair"),
     (Bug::LanesReadAhead, "subscriptions", "delivery_is_fair"),
     (Bug::TimerOutlivesCancel, "subscriptions", "timers_fire_once"),

@@ -269,18 +269,15 @@ impl Bus {
         }
         let mut live_count = 0;
         if !more && !arriving.overflowed {
-            // What was committed while the page was read follows without another read.
-            for UnhandledEvent { event, .. } in arriving.events {
-                if event.position > through || (overlaps && event.position == through) {
-                    if !fit_in_one_page(events.iter().chain([&event]), events_max) {
-                        break; // The next page brings it.
-                    }
-                    through = event.position;
-                    if stream.takes(&event) {
-                        live_count += 1;
-                        events.push(event);
-                    }
-                }
+            // What was committed while the page was read follows without another read: all of it or none, so that the last page
+            // ends with a commit.
+            let is_new = |event: &Arc<Event>| event.position > through || (overlaps && event.position == through);
+            let live: Vec<Arc<Event>> = arriving.events.into_iter().map(|it| it.event).filter(is_new).collect();
+            if fit_in_one_page(events.iter().chain(&live), events_max) {
+                through = live.last().map_or(through, |last| last.position);
+                let read_count = events.len();
+                events.extend(live.into_iter().filter(|event| stream.takes(event)));
+                live_count = events.len() - read_count;
             }
         }
         stream.sent = stream.sent.max(through);

@@ -4,7 +4,13 @@ use std::{fmt, sync::Arc, time::Duration};
 
 use dacapo_core::{Event, InstanceName, access::Secret, planted::Planted};
 
+use super::states::Budget;
 use crate::service::HandlerFault;
+
+const STATES_MAX_DEFAULT: usize = 65_536;
+
+/// States may have this size on average, which comes to 128 MiB by default.
+const BYTES_PER_STATE: usize = 2 << 10;
 
 /// Decides, for a simulator, whether an attempt at handling an event fails. It gets the attempt's number, and must be pure.
 pub type HandlerFaults = Arc<dyn Fn(&Event, u32) -> Option<HandlerFault> + Send + Sync>;
@@ -20,11 +26,12 @@ pub struct InstanceConfig {
     pub bearer: Option<Secret>,
     /// Deliveries that may be open at once.
     pub credit: u32,
-    /// At most this many states are kept in memory. Beyond that, the least recently used are evicted.
+    /// At most this many states are kept in memory. Beyond that, the least recently used are evicted. So they are if
+    /// their contents exceed 128 MiB, or 2 KiB for each of these states if that is more.
     pub states_max: usize,
     /// How long a state that was compared with the bus may answer a request without being compared again. Zero: every
     /// answer asks the bus, so that it is at least as new as the request. Only then does an answer show its states
-    /// as of one moment. What a request or a handler *emits* never depends on it, since expectations and guards protect that.
+    /// as of one position. What a request or a handler *emits* never depends on it, since expectations and guards protect that.
     pub state_fresh_for: Duration,
     /// At most this many requests from outside are open at once. Further ones get 503.
     pub requests_max: usize,
@@ -56,7 +63,7 @@ impl InstanceConfig {
             incarnation,
             bearer: None,
             credit: 64,
-            states_max: 65_536,
+            states_max: STATES_MAX_DEFAULT,
             state_fresh_for: Duration::ZERO,
             requests_max: 1_024,
             request_deadline: Duration::from_secs(10),
@@ -69,6 +76,11 @@ impl InstanceConfig {
             handler_faults: None,
             seed: incarnation,
         }
+    }
+
+    pub(super) fn budget(&self) -> Budget {
+        let bytes = self.states_max.max(STATES_MAX_DEFAULT).saturating_mul(BYTES_PER_STATE);
+        Budget { states: self.states_max, bytes }
     }
 }
 

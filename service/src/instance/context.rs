@@ -19,17 +19,26 @@ use dacapo_core::{
 use serde::Serialize;
 
 use super::{
-    AnyInstance,
+    AnyInstance, Waiter,
+    dropped::DroppedTypeCheck,
     erased::{self, AnyState},
     forms::Forms,
     invocations,
     narrowing::Narrowing,
     queries::Queries,
     read_models::ReadModels,
-    states::States,
+    snapshots::Snapshot,
+    states::{Entry, Moment, States},
     views::View,
 };
 use crate::{form::Unreadable, outside::Call, service::Interrupt};
+
+/// The request or delivery whose code runs now, or has run last.
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) struct Step {
+    pub(super) waiter: Option<Waiter>,
+    pub(super) arrival: Moment,
+}
 
 /// An event that a run wants in the log.
 #[derive(Debug, Clone, PartialEq)]
@@ -60,10 +69,8 @@ pub(super) struct HandlerRun {
     /// The keys whose states were read, and as of which version.
     pub(super) reads: BTreeMap<Key, Version>,
     pub(super) emitted: Vec<EmittedEvent>,
-    /// A key whose state was needed and not in memory. The run is void, even if the handler continued.
-    pub(super) missing: Option<Key>,
-    /// The keys whose states [`Context::states`] did not find in memory.
-    pub(super) all_missing: BTreeSet<Key>,
+    /// The keys whose states must be fetched. With any, the run is void, even if the handler continued.
+    pub(super) missing: BTreeSet<Key>,
     /// The index of a read model that was not current. The run is void, even if the handler continued.
     pub(super) stale_read_model: Option<usize>,
     /// An unreadable event that is missing from something that was read. The run fails, even if the handler continued.
@@ -74,6 +81,10 @@ pub(super) struct HandlerRun {
     pub(super) at_least: Position,
     /// Whether values of the view were read, and not only that there are none.
     pub(super) viewed_values: bool,
+    /// Whether all values were read from the view, and so at one position.
+    pub(super) is_at_view: bool,
+    /// Whether the run needs a view that has all that the log had when its request or event arrived.
+    pub(super) awaits_probe: bool,
     /// Whether reads create no expectations and guards.
     pub(super) unguarded: bool,
     /// The keys that are guarded even if `unguarded` is set.
@@ -105,14 +116,11 @@ impl HandlerRun {
         self.stopped.as_ref().is_some_and(|event| event.is_dropped)
     }
 
-    /// Returns the keys that the run has read and guards, with their versions.
-    pub(super) fn guarded_reads(self) -> BTreeMap<Key, Version> {
-        let mut reads = self.reads;
-        if self.unguarded {
-            // Unlike `guarded`, this also has the guards of a script that refuses its request.
-            reads.retain(|key, _| self.narrowing.whole.contains(key));
+    /// Counts the state that an interrupt names as missing, also if the handler has made that interrupt itself.
+    pub(super) fn note_missing<T>(&mut self, result: &Result<T, Interrupt>) {
+        if let Err(Interrupt::Missing(key)) = result {
+            self.missing.insert(key.clone());
         }
-        reads
     }
 }
 
@@ -122,6 +130,9 @@ pub struct Context<'a, State> {
     types: &'a [EventType],
     outsides: &'a [ServiceName],
     pub(super) states: &'a States,
+    pub(super) snapshot: Option<&'a Snapshot>,
+    pub(super) step: Step,
+    pub(super) dropped: &'a DroppedTypeCheck,
     pub(super) view: &'a View,
     pub(super) forms: &'a Forms,
     queries: &'a Queries,
@@ -155,6 +166,9 @@ impl<'a> AnyContext<'a> {
             types,
             outsides,
             states,
+            snapshot: instance.step_snapshot(),
+            step: instance.step,
+            dropped: &instance.dropped,
             view,
             forms,
             queries,
@@ -175,9 +189,32 @@ impl<'a> AnyContext<'a> {
 
 impl<'a, State: Default> Context<'a, State> {
     fn with_type<Other>(&mut self, downcast: fn(&dyn AnyState) -> &Other) -> Context<'_, Other> {
-        let Self { name, types, outsides, states, view, forms, queries, read_models, planted, now, .. } = *self;
-        let (ran, state) = (&mut *self.ran, PhantomData);
-        Context { name, types, outsides, states, view, forms, queries, read_models, planted, now, ran, downcast, state }
+        Context {
+            name: self.name,
+            types: self.types,
+            outsides: self.outsides,
+            states: self.states,
+            snapshot: self.snapshot,
+            step: self.step,
+            dropped: self.dropped,
+            view: self.view,
+            forms: self.forms,
+            queries: self.queries,
+            read_models: self.read_models,
+            planted: self.planted,
+            now: self.now,
+            ran: &mut *self.ran,
+            downcast,
+            state: PhantomData,
+        }
+    }
+
+    pub(super) fn entry(&self, key: &Key) -> Option<&'a Entry> {
+        self.snapshot.and_then(|snapshot| snapshot.copy_of(key)).or_else(|| self.states.get(key))
+    }
+
+    pub(super) fn state_of(&self, entry: &'a Entry) -> &'a State {
+        (self.downcast)(&*entry.state)
     }
 
     /// Whether the service takes events of this type.
@@ -202,28 +239,22 @@ impl<'a, State: Default> Context<'a, State> {
     /// all its keys.
     #[track_caller]
     pub fn state(&mut self, key: &Key) -> Result<&'a State, Interrupt> {
-        if let Some(entry) = self.states.get(key) {
+        if let Some(entry) = self.entry(key) {
             self.ran.reads.insert(key.clone(), entry.version);
             self.ran.exempt.remove(key);
             invocations::record_read(key);
             self.check_lacking(&entry.unreadable)?;
-            Ok((self.downcast)(&*entry.state))
+            Ok(self.state_of(entry))
         } else {
-            self.ran.missing.get_or_insert_with(|| key.clone());
+            self.ran.missing.insert(key.clone());
             Err(Interrupt::Missing(key.clone()))
         }
     }
 
     /// The state of a key without a guard: later events of the key do not make the decision void. It has all events that the log
-    /// had when the event or request arrived.
+    /// had when the event or request arrived, and is of the same position of the log as the run's other states.
     #[track_caller]
     pub fn state_unguarded(&mut self, key: &Key) -> Result<&'a State, Interrupt> {
-        // No conflict would show that it is stale.
-        let compared = self.states.get(key).and_then(|entry| entry.compared);
-        if !self.view.is_historical && compared.is_none_or(|compared| compared.input < self.read_models.step_input) {
-            self.ran.missing.get_or_insert_with(|| key.clone());
-            return Err(Interrupt::Missing(key.clone()));
-        }
         let is_guarded = self.ran.reads.contains_key(key) && !self.ran.exempt.contains(key);
         let state = self.state(key)?;
         if !is_guarded {
@@ -238,11 +269,7 @@ impl<'a, State: Default> Context<'a, State> {
     pub fn states<'k>(&mut self, keys: impl IntoIterator<Item = &'k Key>) -> Result<Vec<&'a State>, Interrupt> {
         let mut states = Vec::new();
         for key in keys {
-            let state = self.state(key);
-            if matches!(state, Err(Interrupt::Missing(_))) {
-                self.ran.all_missing.insert(key.clone());
-            }
-            states.push(state);
+            states.push(self.state(key));
         }
         states.into_iter().collect()
     }
@@ -361,7 +388,7 @@ impl<'a, State: Default> Context<'a, State> {
     #[track_caller]
     pub(crate) fn version_of_state(&mut self, key: &Key) -> Result<(Version, Version), Interrupt> {
         self.state(key)?;
-        self.states.get(key).map(|entry| (entry.version, entry.folded)).ok_or_else(|| Interrupt::Missing(key.clone()))
+        self.entry(key).map(|entry| (entry.version, entry.folded)).ok_or_else(|| Interrupt::Missing(key.clone()))
     }
 
     /// This run reads the service's own view ([`follow`](crate::Service::follow)), which must have reached the end of

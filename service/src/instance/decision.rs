@@ -1,6 +1,6 @@
 //! Turns what a run has read and emitted into a batch for the bus, with expectations and guards, and checks that it fits a frame.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use dacapo_core::{
     EventId, Expectation, Guard, Key, NewEvent, Version, limits,
@@ -64,9 +64,12 @@ impl Batch {
             }
         });
         let events: Vec<NewEvent> = events.collect();
-        let only_read = |key: &Key| !ran.emitted.iter().any(|emitted| emitted.key == *key);
-        let guards =
-            reads.into_iter().filter(|(key, _)| only_read(key)).map(|(key, version)| Guard { key, version }).collect();
+        let written: BTreeSet<&Key> = ran.emitted.iter().map(|emitted| &emitted.key).collect();
+        let guards = reads
+            .into_iter()
+            .filter(|(key, _)| !written.contains(key))
+            .map(|(key, version)| Guard { key, version })
+            .collect();
         Self { events, guards, only: None }
     }
 

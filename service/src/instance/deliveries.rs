@@ -15,7 +15,7 @@ use dacapo_core::{
     wire::{Complete, Head, Token},
 };
 
-use super::{Waiter, states::Moment, torn::LastReads};
+use super::{Waiter, states::Moment};
 
 #[derive(Debug, Clone)]
 pub(super) struct Delivery {
@@ -37,8 +37,6 @@ pub(super) struct Delivery {
     pub(super) heads: Vec<Head>,
     /// The keys whose states its last run has read or lacked.
     pub(super) needs: BTreeSet<Key>,
-    /// What the run that last failed had read. See `torn`.
-    pub(super) failed_on: LastReads,
 }
 
 #[derive(Debug, Clone, Default)]

@@ -75,7 +75,7 @@ impl AnyInstance {
         }
         if (&now_missing, &now_lacking) != (&*missing, &*lacking) {
             (*missing, *lacking) = (now_missing, now_lacking);
-            self.drop_states(0, &BTreeSet::new());
+            self.drop_states(None);
             self.deliveries.retain_decided(|_| false);
             self.requests.restart_invalidated(|_, _| false);
         }

@@ -44,6 +44,8 @@ pub(super) struct Fetches {
     queue: VecDeque<Key>,
     /// For each waiter for many states, the keys that have not arrived yet.
     awaited: BTreeMap<Waiter, BTreeSet<Key>>,
+    /// The present input has brought a state that waiters need together with others.
+    is_partial: bool,
 }
 
 impl Fetches {
@@ -62,12 +64,15 @@ impl Fetches {
         }
         if keys.len() > WAKING_EACH_MAX {
             self.awaited.insert(waiter, keys.clone());
+        } else {
+            self.release(waiter);
         }
     }
 
     /// Ends the fetch of a key, and returns the waiters to wake.
     fn end(&mut self, key: &Key) -> BTreeSet<Waiter> {
         let mut waiters = self.by_key.remove(key).unwrap_or_default().waiters;
+        self.is_partial = !waiters.is_empty();
         waiters.retain(|waiter| {
             let Some(awaited) = self.awaited.get_mut(waiter) else { return true };
             awaited.remove(key);
@@ -76,7 +81,21 @@ impl Fetches {
         for waiter in &waiters {
             self.awaited.remove(waiter);
         }
+        self.is_partial &= waiters.is_empty() && !self.by_key.is_empty();
         waiters
+    }
+
+    pub(super) fn take_is_partial(&mut self) -> bool {
+        std::mem::take(&mut self.is_partial)
+    }
+
+    pub(super) fn awaited_by(&self, waiter: Waiter) -> Vec<&Key> {
+        self.by_key.iter().filter(|(_, fetch)| fetch.waiters.contains(&waiter)).map(|(key, _)| key).collect()
+    }
+
+    /// Forgets that a waiter for many states waits, since it has ended or begins anew.
+    pub(super) fn release(&mut self, waiter: Waiter) {
+        self.awaited.remove(&waiter);
     }
 
     pub(super) fn lose_session(&mut self) {
@@ -170,6 +189,7 @@ impl AnyInstance {
         let head = page.heads.iter().find(|head| head.key == *key).map_or(Version::ZERO, |head| head.version);
         if !page.more {
             self.states.record_head(key, head, page.position, moment);
+            self.fix_snapshots(page.position, moment);
         }
         self.states.touch(key);
         self.runnable.extend(self.fetches.end(key));

@@ -152,13 +152,7 @@ impl AnyInstance {
         let may_lack = |event_type| !self.outsides.is_empty() || self.personal.may_lack_values(event_type);
         let [affects_states, affects_view] = [&self.types, &self.view_types].map(|types| types.iter().any(may_lack));
         if affects_states {
-            match keys {
-                Some(keys) => {
-                    let dropped = keys.iter().filter(|key| self.states.remove(key)).cloned().collect();
-                    self.record_dropped(dropped);
-                }
-                None => self.drop_states(0, &BTreeSet::new()),
-            }
+            self.drop_states(keys);
         }
         if affects_view {
             match keys {

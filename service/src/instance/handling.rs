@@ -12,8 +12,15 @@ use dacapo_core::{
 };
 
 use super::{
-    AnyInstance, Waiter, context::HandlerRun, decision::Batch, deliveries::Delivery, ids, queues::Handler,
-    session::Session, states::Moment,
+    AnyInstance, Waiter,
+    context::{HandlerRun, Step},
+    decision::Batch,
+    deliveries::Delivery,
+    ids,
+    queues::Handler,
+    session::Session,
+    snapshots::BusCheck,
+    states::Moment,
 };
 use crate::{
     outside::keys,
@@ -59,7 +66,6 @@ impl AnyInstance {
             predates_forgetting: false,
             heads: Vec::new(),
             needs: [key].into(),
-            failed_on: super::torn::LastReads::default(),
         });
         self.runnable.push_back(Waiter::Delivery(position));
     }
@@ -78,8 +84,8 @@ impl AnyInstance {
         }
         let (event, previous, token) = (open.event.clone(), open.previous, open.token);
         let heads = open.heads.clone();
-        self.read_models.step_input = open.arrived.input;
         let waiter = Waiter::Delivery(position);
+        self.step = Step { waiter: Some(waiter), arrival: open.arrived };
         if !self.apply_delivered(&event, previous, waiter) {
             return;
         }
@@ -124,36 +130,26 @@ impl AnyInstance {
         self.record(What::HandlerBegun { service: self.name.clone(), position, token });
         self.begin_invocation(Kind::Delivery, Some(event));
         let fault = self.config.handler_faults.as_ref().and_then(|faults| faults(event, token.attempt));
-        let (result, ran) = match fault {
+        let (result, mut ran) = match fault {
             Some(HandlerFault::Fail(reason)) => (Err(Interrupt::Failed(reason)), HandlerRun::default()),
             None => self.run_handler(event),
         };
-        let result = match ran.missing.clone() {
-            Some(key) => Err(Interrupt::Missing(key)),
-            None => result,
-        };
+        self.confirm_handler(event, token, &result, &mut ran);
+        let result = ran.missing.first().map_or(result, |key| Err(Interrupt::Missing(key.clone())));
         ran.reads.keys().for_each(|key| self.states.touch(key));
         let waiter = Waiter::Delivery(position);
         if let Some(open) = self.deliveries.get_mut(position) {
-            open.needs.extend(ran.reads.keys().chain(&ran.all_missing).cloned());
+            open.needs.extend(ran.reads.keys().chain(&ran.missing).cloned());
         }
-        self.fetches.want_all(&ran.all_missing, waiter);
-        self.end_turn(waiter, result.as_ref().err());
+        self.fetches.want_all(&ran.missing, waiter);
+        self.end_turn(waiter, &ran, result.as_ref().err());
         let is_to_be_sent = result.is_ok() && !ran.deferred;
-        // States may be stale if nothing guards them, or if the event was delivered before.
-        let may_be_stale = ran.unguarded || token.attempt > 1;
         // Each guard that holds has already arranged for the delivery to be woken. The outcome is the text for the trace.
         let outcome = match result {
-            Err(Interrupt::Missing(key)) => {
-                if let Some(open) = self.deliveries.get_mut(position) {
-                    open.needs.insert(key.clone());
-                }
-                self.fetches.want(&key, Some(waiter));
-                "waits".to_owned()
-            }
+            Err(Interrupt::Missing(_)) => "waits".to_owned(),
             _ if self.waits_for_read_model(waiter, &ran) => "waits".to_owned(),
             _ if self.waits_for_skips(waiter, &ran) => "waits".to_owned(),
-            _ if ran.viewed && !self.view_suffices(waiter, ran.at_least) => "waits".to_owned(),
+            _ if self.waits_for_view(waiter, &ran, ran.at_least) => "waits".to_owned(),
             _ if self.waits_its_turn(waiter, &ran, is_to_be_sent) => "waits".to_owned(),
             Err(Interrupt::Unread(key)) => {
                 match ran.lacks_page_after {
@@ -170,7 +166,6 @@ impl AnyInstance {
                 self.return_delivery(position, token, &reason);
                 "waits".to_owned()
             }
-            Err(Interrupt::Failed(_)) if may_be_stale && self.refetch_stale(event, &ran, waiter) => "waits".to_owned(),
             Err(Interrupt::Failed(reason)) => {
                 let reason = self.with_skip_advice(reason, position, &ran);
                 self.nack(position, token, &reason);
@@ -202,22 +197,25 @@ impl AnyInstance {
             self.queries.forget(&ran.queried);
             ran.queried.iter().for_each(|key| self.states.set_page(key, None));
             // Only a finished run's records are kept: a run that still waits has seen incomplete states.
-            self.record_all(ran.records);
+            self.record_all(std::mem::take(&mut ran.records));
         }
+        self.close_snapshot_unless_needed(&ran.missing);
         self.record(What::HandlerEnded { service: self.name.clone(), position, token, outcome });
     }
 
-    /// Fetches the states that may have been stale when a handler failed, and returns whether there are any. A `nack` has no
-    /// guards, so no conflict would reveal them, and the key would be parked.
-    fn refetch_stale(&mut self, event: &Event, ran: &HandlerRun, waiter: Waiter) -> bool {
-        let Some(open) = self.deliveries.get_mut(event.position) else { return false };
-        let came = open.arrived;
-        let mut others = ran.reads.clone();
-        others.remove(&event.key);
-        let mut stale = open.failed_on.unconfirmed(others.clone(), self.input, &self.states);
-        stale.extend(others.into_keys().filter(|key| !self.is_fresh(key, came)));
-        self.fetches.want_all(&stale, waiter);
-        !stale.is_empty()
+    /// Makes a finished run void if the bus must first confirm states that no guard will check.
+    fn confirm_handler(&mut self, event: &Event, token: Token, result: &Result<(), Interrupt>, ran: &mut HandlerRun) {
+        let has_failed = matches!(result, Err(Interrupt::Failed(_))) && !ran.needs_dropped_type();
+        if !ran.missing.is_empty() || !(result.is_ok() || has_failed) {
+            return;
+        }
+        // A `nack` has no guards, so no conflict would reveal stale states, and the key would be parked. They may be stale if
+        // nothing guards them, or if the event was delivered before.
+        let is_doubted = has_failed && (ran.unguarded || token.attempt > 1);
+        let check = if is_doubted { BusCheck::Nothing } else { BusCheck::Guards };
+        // The event's own key is new enough by itself. A script's listener does not see it as of any position.
+        let left_out = (is_doubted && (ran.unguarded || ran.reads.len() < 2)).then_some(&event.key);
+        ran.missing = self.unconfirmed(ran, check, left_out);
     }
 
     fn complete(&mut self, complete: Complete) {

@@ -53,7 +53,7 @@ impl AnyInstance {
                 let Some(read) = open.reads.iter_mut().find(|read| read.key == key.as_str()) else { continue };
                 read.version = Some(*version);
                 if read.state.is_none()
-                    && let Some(Ok(state)) = self.states.get(key).map(|entry| entry.state.to_json())
+                    && let Some(Ok(state)) = self.visible_entry(key).map(|entry| entry.state.to_json())
                 {
                     read.set_state(&state);
                 }

@@ -14,7 +14,7 @@
 //! | `identity` | checking at the start of each session that the log has not been replaced |
 //! | `forgetting`, `refolding` | declaring personal fields; folding states and the view anew when a person was forgotten |
 //! | `questions` | the numbered requests to the bus that await a reply |
-//! | `states`, `fetches` | the states in memory; bringing one up to its head |
+//! | `states`, `fetches`, `eviction` | the states in memory; bringing one up to its head; dropping some |
 //! | `forms` | events in their current form; keys that an unreadable event blocks |
 //! | `dropped` | keys that hold a type which another release folds |
 //! | `panics` | what becomes of a panic in the service's code |
@@ -25,7 +25,8 @@
 //! | `deliveries`, `handling` | the open deliveries; handling them and processing the bus's reply |
 //! | `requests`, `record`, `former_numbers` | routes: idempotent publishing, answers; what is kept of a request, and how its digest reads numbers |
 //! | [`past`] | the same folds and handlers on a recorded log, without a bus |
-//! | `torn` | failures and responses that are based on states from different times |
+//! | `snapshots`, `script_reads` | reading several keys at one position: from states, and from a script's view |
+//! | `waits` | what a request has waited for in vain |
 //! | `turns`, `queues` | runs that write the same key, one after the other; who waits for which key |
 //! | `timers`, `tick_health` | requests that the instance sends to itself; which of them fail |
 //! | `deferred` | deliveries that wait for something outside of the instance |
@@ -41,6 +42,7 @@ mod deferred;
 mod deliveries;
 mod dropped;
 mod erased;
+mod eviction;
 pub(crate) mod facts;
 mod fetches;
 mod forgetting;
@@ -68,20 +70,23 @@ mod reconcile;
 mod record;
 mod refolding;
 mod requests;
+#[cfg(feature = "lua")]
+mod script_reads;
 mod session;
+mod snapshots;
 mod states;
 #[cfg(test)]
 mod tests;
 mod tick_health;
 mod timers;
-mod torn;
 mod turns;
 mod views;
+mod waits;
 
 use std::collections::{BTreeSet, VecDeque};
 
 use dacapo_core::{
-    Attributes, Event, EventType, Key, Now, Receipt, ServiceName, Timestamp,
+    Attributes, Event, EventType, Now, Receipt, ServiceName, Timestamp,
     digest::{StableHasher, digest_of},
     invocation::{self, Kind},
     marks::Mark,
@@ -102,7 +107,7 @@ pub use self::{
     requests::REQUEST_ANSWERED,
 };
 use self::{
-    context::{AnyContext, HandlerRun},
+    context::{AnyContext, HandlerRun, Step},
     deliveries::Deliveries,
     erased::AnyService,
     fetches::{Fetches, Waiter},
@@ -117,6 +122,7 @@ use self::{
     reconcile::Reconcile,
     requests::Requests,
     session::{Connection, Link, SHUTTING_DOWN},
+    snapshots::Snapshots,
     states::States,
     timers::Timers,
     views::View,
@@ -155,6 +161,8 @@ pub(crate) struct AnyInstance {
     personal: forgetting::Personal,
     questions: Questions,
     states: States,
+    snapshots: Snapshots,
+    step: Step,
     fetches: Fetches,
     forms: Forms,
     dropped: dropped::DroppedTypeCheck,
@@ -194,6 +202,8 @@ impl AnyInstance {
             read_models: ReadModels::new(service.read_models()),
             dropped: dropped::DroppedTypeCheck::new(service.known_types()),
             states: States::new(service.new_state()),
+            snapshots: Snapshots::default(),
+            step: Step::default(),
             service,
             records_times: !config.record,
             config,
@@ -263,6 +273,7 @@ impl AnyInstance {
             ran.emitted.clear();
             Err(Interrupt::Failed(panic))
         });
+        ran.note_missing(&result);
         let Some(stopped) = &ran.stopped else { return (result, ran) };
         ran.emitted.clear();
         (Err(Interrupt::Failed(stopped.to_string())), ran)
@@ -271,6 +282,7 @@ impl AnyInstance {
     /// Folds one event into its key's state. After a panic, the state is back at version 0, and is fetched again.
     fn apply(&mut self, event: &Event, how: How) {
         let formed = self.check_not_dropped(event).and_then(|()| self.convert(event));
+        self.snapshots.copy_before(event, &mut self.states);
         self.begin_invocation(Kind::Fold, Some(event));
         let Self { states, service, config, panics, .. } = self;
         let folded = underway::calling(
@@ -433,37 +445,6 @@ impl AnyInstance {
         self.retry_read_models();
         self.tick_reconcile();
     }
-
-    /// Evicts the least recently used states beyond the limit, except those that open work needs.
-    fn evict_surplus_states(&mut self) {
-        if self.states.len() <= self.config.states_max {
-            return;
-        }
-        self.drop_states(self.config.states_max, &self.needed());
-    }
-
-    fn drop_states(&mut self, down_to: usize, except: &BTreeSet<Key>) {
-        let dropped = self.states.evict(down_to, except);
-        self.record_dropped(dropped);
-    }
-
-    fn record_dropped(&mut self, keys: Vec<Key>) {
-        for key in keys {
-            self.rebuild.on_evicted(&key);
-            self.record(What::Forgotten {
-                service: self.name.clone(),
-                instance: self.config.name.clone(),
-                incarnation: self.config.incarnation,
-                key: Some(key),
-            });
-        }
-    }
-
-    /// Returns the keys whose states open work needs in memory.
-    fn needed(&self) -> BTreeSet<Key> {
-        let by_deliveries = self.deliveries.iter().flat_map(|(_, open)| &open.needs);
-        by_deliveries.chain(self.requests.needed_keys()).chain(self.fetches.keys()).cloned().collect()
-    }
 }
 
 impl Machine for AnyInstance {
@@ -490,11 +471,15 @@ impl Machine for AnyInstance {
             Input::Shutdown => self.begin_shutdown(),
             Input::Timeout => self.tick(),
         }
+        // A page that wakes nobody has only brought a state that is needed. Trying to evict after each would cost their square.
+        let may_free_states = !self.fetches.take_is_partial() || !self.runnable.is_empty();
         self.run_ready_work();
         self.shut_down_if_drained();
         self.run_timers();
         self.report_read_models();
-        self.evict_surplus_states();
+        if may_free_states {
+            self.evict_surplus_states();
+        }
         if cfg!(debug_assertions) {
             self.check_work();
             // Checking every state and queue after every input would cost more than all the rest.
@@ -656,6 +641,7 @@ impl AnyInstance {
         self.deliveries.check_invariants();
         assert!(self.runnable.is_empty(), "work was left lying");
         self.requests.check_invariants();
+        assert!(self.snapshots.waiters().all(|it| self.work_of(it).is_some()), "a snapshot outlived its work");
         assert!(self.external_request_count() <= self.config.requests_max, "more requests are open than may be");
         let surplus = self.states.len().saturating_sub(self.config.states_max);
         assert!(surplus == 0 || surplus <= self.needed().len(), "{surplus} states too many are in memory");

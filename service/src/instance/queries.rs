@@ -20,6 +20,9 @@ const QUERIES_OPEN_MAX: usize = 8;
 /// The limit on the events of a key that a handler reads, since all are in memory at once. Beyond it the handler gets an error.
 pub(super) const EVENTS_MAX: usize = 100_000;
 
+/// The limit on the data of those events, for the same reason.
+const BYTES_MAX: usize = 128 << 20;
+
 #[derive(Debug, Clone, Default)]
 pub(super) struct Query {
     /// The input at which it was first wanted. Keys are read in this order, whatever their names.
@@ -29,6 +32,7 @@ pub(super) struct Query {
     pub(super) done: bool,
     /// The events, in their current form.
     pub(super) events: Vec<Arc<Event>>,
+    bytes: usize,
     pub(super) unreadable: Vec<Unreadable>,
     /// The version of the last event that was read.
     pub(super) version: Version,
@@ -37,15 +41,16 @@ pub(super) struct Query {
 
 impl Query {
     pub(super) fn is_too_long(&self) -> bool {
-        self.events.len() > EVENTS_MAX
+        self.events.len() > EVENTS_MAX || self.bytes > BYTES_MAX
     }
 
     /// A handler gets all events or none: a part would look like the whole.
     pub(super) fn all_events(&self, key: &Key) -> Result<&[Arc<Event>], Interrupt> {
         if self.is_too_long() {
             return Err(Interrupt::Failed(format!(
-                "{key} has more than {EVENTS_MAX} events, which is the limit of \"events of a key that a handler reads\"; \
-                 fold them into a state, or spread them over several keys"
+                "{key} has more than {EVENTS_MAX} events or {} MiB, which is the limit of \"events of a key that a handler \
+                 reads\"; fold them into a state, or spread them over several keys",
+                BYTES_MAX >> 20
             )));
         }
         Ok(&self.events)
@@ -66,6 +71,10 @@ impl Queries {
     /// Whether events were read that no run has used yet.
     pub(super) fn has_answers(&self) -> bool {
         self.by_key.values().any(|query| query.done)
+    }
+
+    pub(super) fn awaited_by(&self, waiter: Waiter) -> Vec<&Key> {
+        self.by_key.iter().filter(|(_, query)| query.waiters.contains(&waiter)).map(|(key, _)| key).collect()
     }
 
     /// Drops the events of `keys`, which a run has used.
@@ -130,6 +139,7 @@ impl AnyInstance {
         let mut query = self.queries.by_key.remove(key).unwrap_or_default();
         for event in events.iter().filter(|event| event.key == *key) {
             query.version = event.version;
+            query.bytes += event.data.as_str().len();
             match self.convert(event) {
                 Ok(Cow::Borrowed(_)) => query.events.push(Arc::clone(event)),
                 Ok(Cow::Owned(formed)) => query.events.push(Arc::new(formed)),

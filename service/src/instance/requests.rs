@@ -12,7 +12,7 @@
 //! the request (a field is missing), as it will be the same again, and a server error (500 and above), which may be retried.
 //!
 //! A response that is not stored must be based on states that were compared with the bus after the request arrived, and
-//! that were all current at the same time (see `torn`).
+//! that all hold at one position of the log (see `snapshots`).
 
 mod publishing;
 
@@ -35,13 +35,13 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     AnyInstance, Output, Purpose, Waiter,
-    context::HandlerRun,
+    context::{HandlerRun, Step},
     decision::Batch,
     identity::demands_known,
     ids::RequestIdentity,
     queues::{Handler, Ticket},
+    snapshots::BusCheck,
     states::Moment,
-    torn::LastReads,
 };
 use crate::service::{Inconsistent, Interrupt, Method, Request, Response};
 
@@ -115,11 +115,8 @@ struct OpenRequest {
     awaited_heads: Vec<Head>,
     /// The keys of the states that its last run read or lacked.
     needed_keys: BTreeSet<Key>,
-    /// The versions behind the last failure, and behind the last response. The bus must confirm them; see `torn`.
-    failure_reads: LastReads,
-    response_reads: LastReads,
-    /// A response that only lacks the bus's confirmation of its states. It is sent instead of a 503.
-    unconfirmed: Option<Response>,
+    /// How often a key has changed before its batch arrived, and the latest such key.
+    conflicts: Option<(u32, Key)>,
 }
 
 impl OpenRequest {
@@ -130,7 +127,7 @@ impl OpenRequest {
     /// Discards what was looked up and decided, and returns to the first phase.
     fn restart(&mut self) {
         self.phase = Phase::initial(self.identity.as_ref());
-        (self.refused, self.unconfirmed) = (None, None);
+        self.refused = None;
         self.awaited_heads.clear();
     }
 }
@@ -223,7 +220,6 @@ impl Requests {
         for open in self.open.values_mut() {
             open.predates_forgetting = true;
             open.refused = None;
-            open.unconfirmed = None;
         }
     }
 
@@ -277,9 +273,7 @@ impl AnyInstance {
                 had_taken_ids: false,
                 awaited_heads,
                 needed_keys,
-                failure_reads: LastReads::default(),
-                response_reads: LastReads::default(),
-                unconfirmed: None,
+                conflicts: None,
             },
         );
         self.runnable.push_back(Waiter::Request(id));
@@ -297,9 +291,9 @@ impl AnyInstance {
     }
 
     pub(super) fn respond_error(&mut self, id: u64, status: u16, message: &str) {
-        let Some(open) = self.requests.open.get_mut(&id) else { return };
-        let unconfirmed = open.unconfirmed.take().filter(|_| status == 503);
-        self.respond(id, unconfirmed.unwrap_or_else(|| Response::error(status, message)));
+        if self.requests.contains(id) {
+            self.respond(id, Response::error(status, message));
+        }
     }
 
     /// Responds to a request whose events cannot enter the log.
@@ -385,11 +379,11 @@ impl AnyInstance {
         // After a refusal, the service's `inconsistent` runs instead of the route, and the route's response is kept.
         let refused = self.requests.open.get(&id).and_then(|open| open.refused.clone());
         let was_refused = refused.is_some();
-        self.read_models.step_input = arrival.input;
+        self.step = Step { waiter: Some(Waiter::Request(id)), arrival };
         let about = About::Route(request.route);
         let activity = || Doing { host: self.config.name.clone(), verb: "answers", about };
         self.begin_route_invocation(&request);
-        let (result, ran) = self.run_code(|service, context| match refused {
+        let (result, mut ran) = self.run_code(|service, context| match refused {
             Some((events, response)) => {
                 let inconsistent = Inconsistent { request: &request, events: &events };
                 service.inconsistent(&inconsistent, context).map(|()| response)
@@ -400,28 +394,36 @@ impl AnyInstance {
             }),
         });
         self.end_invocation(&ran, None);
+        let is_stored = result.as_ref().is_ok_and(|response| self.is_stored(id, &ran, response));
+        self.confirm_route(&result, is_stored, &mut ran);
+        self.close_snapshot_unless_needed(&ran.missing);
         ran.reads.keys().for_each(|key| self.states.touch(key));
         if let Some(open) = self.requests.open.get_mut(&id) {
-            open.needed_keys = ran.reads.keys().chain(&ran.all_missing).cloned().collect();
+            open.needed_keys = ran.reads.keys().chain(&ran.missing).cloned().collect();
             open.only_guarded = super::decision::only_guarded(&ran);
         }
-        self.fetches.want_all(&ran.all_missing, Waiter::Request(id));
-        self.end_turn(Waiter::Request(id), result.as_ref().err());
+        self.fetches.want_all(&ran.missing, Waiter::Request(id));
+        self.end_turn(Waiter::Request(id), &ran, result.as_ref().err());
         let is_unreplaced = was_refused && result.is_ok() && ran.emitted.is_empty();
+        let at_least = ran.at_least.max(request.at_least.unwrap_or_default());
         // A run that has lacked something is void. Each `waits_` function that returns `true` sees to it that the request is woken.
-        let response = match (ran.missing.clone(), result) {
-            (Some(key), _) | (None, Err(Interrupt::Missing(key))) => return self.await_state(&key, id),
+        let response = match result {
+            Err(Interrupt::Missing(_)) => return,
+            _ if !ran.missing.is_empty() => return,
             _ if self.waits_for_read_model(Waiter::Request(id), &ran) => return,
             _ if self.waits_for_skips(Waiter::Request(id), &ran) => return,
             _ if self.waits_its_turn(Waiter::Request(id), &ran, false) => return,
-            (None, Err(Interrupt::Unread(key))) => return self.want_events(&key, Waiter::Request(id)),
-            (None, Err(Interrupt::Behind)) => return self.await_view_advance(Waiter::Request(id)),
-            (None, Err(Interrupt::Failed(reason))) if ran.needs_dropped_type() => {
+            Err(Interrupt::Unread(key)) => return self.want_events(&key, Waiter::Request(id)),
+            Err(Interrupt::Behind) if ran.awaits_probe && self.waits_for_view(Waiter::Request(id), &ran, at_least) => {
+                return;
+            }
+            Err(Interrupt::Behind) => return self.await_view_advance(Waiter::Request(id)),
+            Err(Interrupt::Failed(reason)) if ran.needs_dropped_type() => {
                 self.queries.forget(&ran.queried);
                 return self.respond(id, Response::error(503, &reason));
             }
-            (None, Err(Interrupt::Failed(reason))) => Response::error(500, &reason),
-            (None, Ok(response)) => response,
+            Err(Interrupt::Failed(reason)) => Response::error(500, &reason),
+            Ok(response) => response,
         };
         self.queries.forget(&ran.queried);
         // With nothing in place of the refused events, the route's response would report what has not happened.
@@ -429,17 +431,13 @@ impl AnyInstance {
             self.requests.open.entry(id).and_modify(|open| open.refused = None);
             return self.runnable.push_back(Waiter::Request(id));
         }
-        let at_least = ran.at_least.max(request.at_least.unwrap_or_default());
-        if ran.viewed && !self.view_suffices(Waiter::Request(id), at_least) {
+        if self.waits_for_view(Waiter::Request(id), &ran, at_least) {
             return;
         }
-        let keeps_events = response.status < 400 || ran.emits_on_refusal;
-        if keeps_events && !ran.emitted.is_empty() {
+        if keeps_events(&ran, &response) {
             return self.publish(id, ran, response);
         }
-        // A response that depends on states is stored without events.
-        let depends_on_states = !ran.reads.is_empty();
-        if response.status < 500 && depends_on_states && self.may_have_an_effect(id) {
+        if is_stored {
             return self.publish(id, HandlerRun { emitted: Vec::new(), unguarded: false, ..ran }, response);
         }
         // The bus does not check a response that is not stored. It may result from a copy's effect, so look up once more.
@@ -450,35 +448,22 @@ impl AnyInstance {
             open.waited = WaitState::LookedUpAgain;
             return self.set_phase(id, Phase::LookUp { sent: false });
         }
-        self.respond_if_current(id, arrival, ran, Response { position: None, ..response });
+        self.trace_unrecorded(id);
+        self.record_all(ran.records);
+        self.respond(id, Response { position: None, ..response });
     }
 
-    /// Sends a response that is not stored, unless the bus must first confirm the states that it is based on.
-    fn respond_if_current(&mut self, id: u64, arrival: Moment, mut ran: HandlerRun, response: Response) {
-        let mut stale: BTreeSet<Key> = ran.reads.keys().filter(|key| !self.is_fresh(key, arrival)).cloned().collect();
-        if stale.is_empty() {
-            // This run may still supply the response, even if its reads need confirmation below.
-            self.trace_unrecorded(id);
+    /// Whether a response enters the log: with its events, or without any because it depends on states.
+    fn is_stored(&self, id: u64, ran: &HandlerRun, response: &Response) -> bool {
+        keeps_events(ran, response) || (response.status < 500 && !ran.reads.is_empty() && self.may_have_an_effect(id))
+    }
+
+    /// Makes a finished run void if the bus must first confirm states that no guard will check.
+    fn confirm_route(&mut self, result: &Result<Response, Interrupt>, is_stored: bool, ran: &mut HandlerRun) {
+        let has_failed = matches!(result, Err(Interrupt::Failed(_))) && !ran.needs_dropped_type();
+        if ran.missing.is_empty() && (result.is_ok() || has_failed) {
+            ran.missing = self.unconfirmed(ran, if is_stored { BusCheck::Guards } else { BusCheck::Nothing }, None);
         }
-        let Some(open) = self.requests.open.get_mut(&id) else { return };
-        let records = std::mem::take(&mut ran.records);
-        // With `state_fresh_for`, the user has chosen not to ask the bus.
-        let confirms_responses = self.config.state_fresh_for.is_zero();
-        // Against torn reads, a failure and a response have their states confirmed.
-        if response.status == 500 {
-            stale.extend(open.failure_reads.unconfirmed(ran.reads, self.input, &self.states));
-        } else if response.status < 500 && confirms_responses {
-            let doubted = open.response_reads.unconfirmed_for_response(ran.guarded_reads(), self.input, &self.states);
-            if stale.is_empty() && !doubted.is_empty() {
-                open.unconfirmed = Some(response.clone());
-            }
-            stale.extend(doubted);
-        }
-        if stale.is_empty() {
-            self.record_all(records);
-            self.respond(id, response);
-        }
-        self.fetches.want_all(&stale, Waiter::Request(id));
     }
 
     pub(super) fn request_of(&self, id: u64) -> Option<&Request> {
@@ -494,15 +479,6 @@ impl AnyInstance {
             open.needed_keys.insert(key.clone());
         }
         self.fetches.want(key, Some(Waiter::Request(id)));
-    }
-
-    /// Whether a state was compared with the bus recently enough for a request that arrived at `arrival`.
-    pub(super) fn is_fresh(&self, key: &Key, arrival: Moment) -> bool {
-        let window = self.config.state_fresh_for;
-        self.states.get(key).and_then(|entry| entry.compared).is_some_and(|compared| {
-            let is_after_arrival = compared.input >= arrival.input;
-            is_after_arrival || (!window.is_zero() && compared.at + window >= arrival.at)
-        })
     }
 
     fn set_phase(&mut self, id: u64, phase: Phase) {
@@ -582,15 +558,27 @@ impl AnyInstance {
     pub(super) fn expire_requests(&mut self) {
         let now = self.now.monotonic;
         let late = self.requests.open.iter().filter(|(_, open)| open.deadline <= now);
-        let late: Vec<(u64, bool)> =
-            late.map(|(id, open)| (*id, matches!(open.phase, Phase::Publish { .. }))).collect();
-        for (id, published) in late {
-            let message = if published {
-                "the bus did not answer in time: the outcome is unknown; repeat the request with the same Idempotency-Key"
-            } else {
-                "the bus did not answer in time; repeat the request"
-            };
-            self.respond_error(id, 503, message);
+        let late: Vec<(u64, String)> = late.map(|(id, open)| (*id, self.why_late(*id, open))).collect();
+        for (id, message) in late {
+            self.respond_error(id, 503, &message);
         }
     }
+
+    fn why_late(&self, id: u64, open: &OpenRequest) -> String {
+        let conflicts = open.conflicts.as_ref().map_or_default(|(count, key)| {
+            format!("; it has run again {count} times since keys that it guards have changed, last {key}")
+        });
+        if matches!(open.phase, Phase::Publish { .. }) {
+            return format!(
+                "the bus did not answer in time{conflicts}: the outcome is unknown; repeat the request with the same \
+                 Idempotency-Key"
+            );
+        }
+        format!("the request has waited too long for {}{conflicts}; repeat it", self.awaited_by(Waiter::Request(id)))
+    }
+}
+
+/// A refusal drops the events of its run, unless the run says otherwise.
+fn keeps_events(ran: &HandlerRun, response: &Response) -> bool {
+    (response.status < 400 || ran.emits_on_refusal) && !ran.emitted.is_empty()
 }

@@ -198,6 +198,7 @@ impl AnyInstance {
         self.questions.clear();
         self.deliveries.lose_session();
         self.fetches.lose_session();
+        self.snapshots = super::Snapshots::default();
         self.queries.lose_session();
         self.lose_requests_session();
         self.view.lose_session();

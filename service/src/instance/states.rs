@@ -3,7 +3,11 @@
 //! An entry's `version` counts every event of its key, including types that the service does not consume. `folded` is the
 //! last event that was applied to the state. This module neither fetches events nor knows how they arrived.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    hash::Hasher,
+    time::Duration,
+};
 
 use dacapo_core::{Event, Key, Position, Timestamp, Version};
 
@@ -13,6 +17,26 @@ use super::{
     panics::Panics,
 };
 use crate::form::{UNREADABLE_MAX, Unreadable};
+
+/// A state is measured again after this many bytes of events, or as many as it had if that is more. So measuring costs no more
+/// than folding, and a state has at most about twice its last measure.
+const UNMEASURED_BYTES_MAX: usize = 1 << 10;
+
+/// This many recently used states stay whatever their size. Otherwise a huge state would be folded again for each use.
+const KEPT_WHATEVER_SIZE: usize = 8;
+
+/// How much may stay in memory.
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) struct Budget {
+    pub(super) states: usize,
+    pub(super) bytes: usize,
+}
+
+impl Budget {
+    fn is_exceeded(self, states: usize, bytes: usize) -> bool {
+        states > self.states || (bytes > self.bytes && states > KEPT_WHATEVER_SIZE)
+    }
+}
 
 /// A point in an instance's run. The number of the input orders two moments within the same microsecond.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -29,6 +53,8 @@ pub(super) struct Entry {
     pub(super) version: Version,
     /// The last event that went into the state.
     pub(super) folded: Version,
+    /// The position of that event.
+    pub(super) folded_at: Position,
     /// The events that the state lacks, because no known form of their type can decode them, or because `apply` panics.
     pub(super) unreadable: Vec<Unreadable>,
     /// The events at which `apply` has panicked. They are left out when the state is folded again.
@@ -36,12 +62,28 @@ pub(super) struct Entry {
     /// When the last read that showed the key's head was sent to the bus. `None` if there was no such read.
     pub(super) compared: Option<Moment>,
     /// The end of the log when the head was last reported. Versions beyond the folded events are valid only with that log.
-    reported_at: Position,
+    pub(super) reported_at: Position,
     /// The head that was reported then.
     reported_head: Version,
     /// The page of events that the handler of the key's open delivery has asked for.
     pub(super) page: Option<Box<KeyPage>>,
     last_use: u64,
+    /// The size of the state's contents when it was last measured, and that of the events that were folded since.
+    bytes: usize,
+    unmeasured_bytes: usize,
+}
+
+/// Measures a value by what it would hash.
+struct ByteCount(usize);
+
+impl Hasher for ByteCount {
+    fn write(&mut self, bytes: &[u8]) {
+        self.0 += bytes.len();
+    }
+
+    fn finish(&self) -> u64 {
+        self.0 as u64
+    }
 }
 
 impl Entry {
@@ -50,6 +92,7 @@ impl Entry {
             state: new_state(),
             version: Version::ZERO,
             folded: Version::ZERO,
+            folded_at: Position::ZERO,
             unreadable: Vec::new(),
             panicked: Vec::new(),
             compared: None,
@@ -57,6 +100,56 @@ impl Entry {
             reported_head: Version::ZERO,
             page: None,
             last_use,
+            bytes: 0,
+            unmeasured_bytes: 0,
+        }
+    }
+
+    /// Whether the state was compared with the bus after `arrival`, or at most `window` before it.
+    pub(super) fn is_fresh(&self, arrival: Moment, window: Duration) -> bool {
+        self.compared.is_some_and(|compared| {
+            compared.input >= arrival.input || (!window.is_zero() && compared.at + window >= arrival.at)
+        })
+    }
+
+    /// Records that this copy has all events up to `position`, which the log had reached at `moment` or later.
+    pub(super) fn hold_at(&mut self, position: Position, moment: Moment) {
+        (self.reported_at, self.compared) = (position, Some(moment));
+    }
+
+    /// Folds one event into the state; returns the version that was folded before it, or none after a panic.
+    /// `formed` is the event in the current form of its type, or the reason why it has none.
+    pub(super) fn fold(
+        &mut self,
+        service: &dyn AnyService,
+        event: &Event,
+        formed: Result<&Event, &Unreadable>,
+        panics: Panics,
+    ) -> Option<Version> {
+        assert!(event.version > self.version, "an event goes into a state once: {} {}", event.key, event.version);
+        let earlier_panic = self.panicked.iter().find(|panicked| panicked.position == Some(event.position));
+        // An event at which `apply` has panicked before counts as unreadable.
+        match earlier_panic.map_or(formed, Err) {
+            // Nothing can read this state any more, and each further panic would cost a fold of the whole key.
+            Ok(_) if !self.panicked.is_empty() && self.unreadable.len() > UNREADABLE_MAX => {}
+            Ok(formed) => {
+                if let Err(panic) = panics.guard(|| service.apply(&event.key, &mut *self.state, formed)) {
+                    self.reset_after_panic(Unreadable::by_panic(&service.name(), event, &panic), service.new_state());
+                    return None;
+                }
+            }
+            Err(unreadable) => unreadable.clone().add_to(&mut self.unreadable),
+        }
+        (self.version, self.folded_at) = (event.version, event.position);
+        Some(std::mem::replace(&mut self.folded, event.version))
+    }
+
+    fn measure_after(&mut self, event: &Event) {
+        self.unmeasured_bytes += event.data.as_str().len();
+        if self.unmeasured_bytes > self.bytes.max(UNMEASURED_BYTES_MAX) {
+            let mut count = ByteCount(0);
+            self.state.feed(&mut count);
+            (self.bytes, self.unmeasured_bytes) = (count.0, 0);
         }
     }
 
@@ -76,11 +169,13 @@ pub(super) struct States {
     /// The keys by `last_use`, least recently used first.
     lru_order: BTreeMap<u64, Key>,
     use_count: u64,
+    /// The sum of the entries' `bytes`.
+    bytes: usize,
 }
 
 impl States {
     pub(super) fn new(new_state: NewState) -> Self {
-        Self { new_state, entries: BTreeMap::new(), lru_order: BTreeMap::new(), use_count: 0 }
+        Self { new_state, entries: BTreeMap::new(), lru_order: BTreeMap::new(), use_count: 0, bytes: 0 }
     }
 
     pub(super) fn len(&self) -> usize {
@@ -100,12 +195,6 @@ impl States {
         self.get(key)
             .filter(|entry| entry.compared.is_some() && entry.reported_head == entry.version)
             .map(|entry| entry.reported_at)
-    }
-
-    /// Whether the bus reported the versions of all these states at the same end of the log.
-    pub(super) fn share_reported_position<'a>(&self, keys: impl Iterator<Item = &'a Key>) -> bool {
-        let positions: BTreeSet<Option<Position>> = keys.map(|key| self.head_reported_at(key)).collect();
-        positions.len() == 1 && !positions.contains(&None)
     }
 
     pub(super) fn iter(&self) -> impl Iterator<Item = (&Key, &Entry)> {
@@ -143,12 +232,13 @@ impl States {
 
     /// Puts an entry back that was copied earlier.
     pub(super) fn restore(&mut self, key: &Key, copy: Entry) {
+        self.bytes += copy.bytes;
         let entry = self.get_or_create(key);
-        *entry = Entry { last_use: entry.last_use, ..copy };
+        let replaced = std::mem::replace(entry, Entry { last_use: entry.last_use, ..copy });
+        self.bytes -= replaced.bytes;
     }
 
-    /// Folds one event into its key's state; returns the version that was folded before it, or none after a panic.
-    /// `formed` is the event in the current form of its type, or the reason why it has none.
+    /// [Folds](Entry::fold) one event into its key's state.
     pub(super) fn fold(
         &mut self,
         service: &dyn AnyService,
@@ -157,22 +247,12 @@ impl States {
         panics: Panics,
     ) -> Option<Version> {
         let entry = self.get_or_create(&event.key);
-        assert!(event.version > entry.version, "an event goes into a state once: {} {}", event.key, event.version);
-        let earlier_panic = entry.panicked.iter().find(|panicked| panicked.position == Some(event.position));
-        // An event at which `apply` has panicked before counts as unreadable.
-        match earlier_panic.map_or(formed, Err) {
-            // Nothing can read this state any more, and each further panic would cost a fold of the whole key.
-            Ok(_) if !entry.panicked.is_empty() && entry.unreadable.len() > UNREADABLE_MAX => {}
-            Ok(formed) => {
-                if let Err(panic) = panics.guard(|| service.apply(&event.key, &mut *entry.state, formed)) {
-                    entry.reset_after_panic(Unreadable::by_panic(&service.name(), event, &panic), service.new_state());
-                    return None;
-                }
-            }
-            Err(unreadable) => unreadable.clone().add_to(&mut entry.unreadable),
-        }
-        entry.version = event.version;
-        Some(std::mem::replace(&mut entry.folded, event.version))
+        let bytes_before = entry.bytes;
+        let folded = entry.fold(service, event, formed, panics);
+        entry.measure_after(event);
+        let bytes_after = entry.bytes;
+        self.bytes = self.bytes - bytes_before + bytes_after;
+        folded
     }
 
     /// Records that the state is complete up to `head`. The key's last events may be of types that are not applied.
@@ -199,31 +279,36 @@ impl States {
 
     /// Returns whether there was such a state.
     pub(super) fn remove(&mut self, key: &Key) -> bool {
-        self.entries.remove(key).and_then(|entry| self.lru_order.remove(&entry.last_use)).is_some()
+        let Some(entry) = self.entries.remove(key) else { return false };
+        self.lru_order.remove(&entry.last_use);
+        self.bytes -= entry.bytes;
+        true
     }
 
-    /// Drops the least recently used states that nobody needs until `states_max` are left; returns their keys.
-    pub(super) fn evict(&mut self, states_max: usize, needed: &BTreeSet<Key>) -> Vec<Key> {
-        let surplus = self.entries.len().saturating_sub(states_max);
-        let evicted: Vec<(u64, Key)> = self
-            .lru_order
-            .iter()
-            .filter(|(_, key)| !needed.contains(*key))
-            .take(surplus)
-            .map(|(used, key)| (*used, key.clone()))
-            .collect();
+    pub(super) fn exceed(&self, budget: Budget) -> bool {
+        budget.is_exceeded(self.entries.len(), self.bytes)
+    }
+
+    /// Drops the least recently used states that nobody needs until the rest is within the budget; returns their keys.
+    pub(super) fn evict(&mut self, budget: Budget, needed: &BTreeSet<Key>) -> Vec<Key> {
+        let (mut states, mut bytes) = (self.entries.len(), self.bytes);
+        let mut evicted = Vec::new();
+        for key in self.lru_order.values().filter(|key| !needed.contains(*key)) {
+            if !budget.is_exceeded(states, bytes) {
+                break;
+            }
+            (states, bytes) = (states - 1, bytes - self.entries[key].bytes);
+            evicted.push(key.clone());
+        }
+        for key in &evicted {
+            self.remove(key);
+        }
         evicted
-            .into_iter()
-            .map(|(used, key)| {
-                self.lru_order.remove(&used);
-                self.entries.remove(&key);
-                key
-            })
-            .collect()
     }
 
     pub(super) fn check_invariants(&self) {
         assert_eq!(self.lru_order.len(), self.entries.len(), "every state has one place in the order of use");
+        assert_eq!(self.bytes, self.entries.values().map(|entry| entry.bytes).sum::<usize>(), "the sizes add up");
         for (key, entry) in &self.entries {
             assert!(entry.folded <= entry.version, "{key}: folded up to {} of {}", entry.folded, entry.version);
             assert_eq!(self.lru_order.get(&entry.last_use), Some(key), "{key} stands in the order of use");

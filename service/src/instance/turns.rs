@@ -42,8 +42,8 @@ impl AnyInstance {
     }
 
     /// Ends the waiter's turn after a run, unless the run only lacks a read. Any other wait may depend on the waiters behind it.
-    pub(super) fn end_turn(&mut self, waiter: Waiter, interrupt: Option<&Interrupt>) {
-        if !matches!(interrupt, Some(Interrupt::Missing(_) | Interrupt::Unread(_))) {
+    pub(super) fn end_turn(&mut self, waiter: Waiter, ran: &HandlerRun, interrupt: Option<&Interrupt>) {
+        if ran.missing.is_empty() && !matches!(interrupt, Some(Interrupt::Unread(_))) {
             self.queues.leave(waiter);
         }
     }
@@ -78,6 +78,8 @@ impl AnyInstance {
     pub(super) fn next_to_run(&mut self) -> Option<Waiter> {
         for waiter in self.deliveries.released.drain(..).chain(self.requests.released.drain(..)) {
             self.queues.release(waiter);
+            self.snapshots.close(waiter);
+            self.fetches.release(waiter);
         }
         self.queues.wake(self.now.monotonic, &mut self.runnable);
         self.runnable.pop_front()

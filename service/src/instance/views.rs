@@ -16,7 +16,7 @@ use dacapo_core::{
     wire::{Credit, Events, Rebuild},
 };
 
-use super::{AnyInstance, CatchingUp, Purpose, Waiter, refolding::Refolding};
+use super::{AnyInstance, CatchingUp, Purpose, Waiter, context::HandlerRun, refolding::Refolding};
 use crate::form::Unreadable;
 
 /// The bus may send this many pages ahead, so that one is processed while others are in transit.
@@ -27,6 +27,7 @@ pub(super) const PAGES_AHEAD: u32 = 4;
 const PROBE_EVERY: Duration = Duration::from_millis(250);
 
 #[derive(Debug, Clone, Default)]
+#[expect(clippy::struct_excessive_bools, reason = "each is a fact of its own")]
 pub(super) struct View {
     /// The contributions, by the key that they are gathered under, and then by source key.
     gathered: BTreeMap<Key, BTreeMap<Key, String>>,
@@ -44,6 +45,12 @@ pub(super) struct View {
     is_repeat: bool,
     /// The probe in flight: its request number, and the input at which it was sent.
     probe: Option<(u64, u64)>,
+    /// The input at which the last finished probe was sent. The view has all that the log had then.
+    probed_at: u64,
+    /// The last page has ended before the end of the log, and so perhaps within a commit.
+    is_within_commit: bool,
+    /// Those who wait for the end of a commit, or of a probe.
+    end_waiters: BTreeSet<Waiter>,
     /// When the next probe is due, while there are waiters.
     probe_at: Option<Timestamp>,
     /// The waiters, each with the position that it waits for.
@@ -91,6 +98,16 @@ impl View {
         self.has_caught_up && !self.refolding.is_in_progress()
     }
 
+    /// Whether the view is at the end of a commit, and has all that the log had at `arrival`.
+    #[cfg(feature = "lua")]
+    pub(super) fn is_current(&self, arrival: super::states::Moment) -> bool {
+        self.is_usable() && !self.is_within_commit && self.probed_at >= arrival.input
+    }
+
+    pub(super) fn is_awaited_by(&self, waiter: Waiter) -> bool {
+        self.end_waiters.contains(&waiter) || self.waiters.iter().any(|(_, other)| *other == waiter)
+    }
+
     fn leave_out(&mut self, event: Unreadable) {
         let gather = self.gather_keys.get(&event.key).cloned();
         event.add_to(self.unreadable.entry(gather).or_default());
@@ -98,6 +115,7 @@ impl View {
 
     pub(super) fn lose_session(&mut self) {
         self.probe = None;
+        self.end_waiters.clear();
         self.waiters.retain(|(_, waiter)| matches!(waiter, Waiter::Request(_)));
     }
 
@@ -139,8 +157,9 @@ impl AnyInstance {
     pub(super) fn rebuild_view(&mut self) {
         self.service.values_forgotten();
         let is_repeat = self.view.is_repeat || self.view.has_caught_up;
-        let View { waiters, probe_at, .. } = std::mem::take(&mut self.view);
-        self.view = View { position: self.service.followed(), is_repeat, waiters, probe_at, ..View::default() };
+        let View { waiters, end_waiters, probe_at, .. } = std::mem::take(&mut self.view);
+        self.view =
+            View { position: self.service.followed(), is_repeat, waiters, end_waiters, probe_at, ..View::default() };
         self.stop_following();
         if self.connection.is_up() {
             self.follow_view();
@@ -150,6 +169,7 @@ impl AnyInstance {
     /// Ends all streams and reads that feed the view.
     pub(super) fn stop_following(&mut self) {
         self.view.probe = None;
+        self.wake_end_waiters();
         for request in self.questions.numbers_of(&[Purpose::View, Purpose::Probe]) {
             self.questions.end(request);
             // A credit of 0 ends a stream.
@@ -174,6 +194,7 @@ impl AnyInstance {
     /// Handles a page of the stream or of a probe. Neither has gaps, so whichever is ahead has delivered all earlier events.
     /// The other one's duplicates are recognised by their positions.
     pub(super) fn on_view_page(&mut self, request: u64, page: &Events) {
+        let reached = self.view.position;
         for event in &page.events {
             if event.position > self.view.position {
                 self.view.position = event.position;
@@ -182,8 +203,20 @@ impl AnyInstance {
                 self.apply_followed(event);
             }
         }
-        self.return_credit(request);
+        // A probe ends with its last page.
+        if page.more || self.questions.purpose(request) == Some(&Purpose::View) {
+            self.return_credit(request);
+        }
+        if page.more {
+            self.view.is_within_commit |= page.position > reached;
+        } else if page.position >= self.view.position && std::mem::take(&mut self.view.is_within_commit) {
+            self.wake_end_waiters();
+        }
         self.advance_view(page.position);
+    }
+
+    fn wake_end_waiters(&mut self) {
+        self.runnable.extend(std::mem::take(&mut self.view.end_waiters));
     }
 
     /// Applies a followed event to its key's state too, if the service wishes that, takes the type, and has all earlier events.
@@ -270,6 +303,8 @@ impl AnyInstance {
         }
         if let Some((_, input)) = self.view.probe.take_if(|(probe, _)| *probe == request) {
             self.questions.end(request);
+            self.view.probed_at = input;
+            self.wake_end_waiters();
             self.refuse_beyond(position, input);
         }
         self.advance_view(position);
@@ -297,6 +332,23 @@ impl AnyInstance {
         false
     }
 
+    /// Whether a run is discarded because the view lacks something that it needs. Its waiter is then woken later.
+    pub(super) fn waits_for_view(&mut self, waiter: Waiter, ran: &HandlerRun, at_least: Position) -> bool {
+        if !ran.viewed {
+            return false;
+        }
+        if !self.view_suffices(waiter, at_least) {
+            return true;
+        }
+        let may_be_torn = self.view.is_within_commit && (ran.viewed_values || ran.gathered);
+        if ran.awaits_probe && !self.view.is_within_commit {
+            self.probe();
+        }
+        let waits = may_be_torn || ran.awaits_probe;
+        self.view.end_waiters.extend(waits.then_some(waiter));
+        waits
+    }
+
     /// Wakes the waiter as soon as the view has advanced at all.
     pub(super) fn await_view_advance(&mut self, waiter: Waiter) {
         self.view.waiters.insert((self.view.position.next(), waiter));
@@ -314,7 +366,14 @@ impl AnyInstance {
         });
         let has_waiters = !self.view.waiters.is_empty();
         self.view.probe_at = has_waiters.then(|| self.now.monotonic + PROBE_EVERY);
-        if has_waiters && self.view.is_usable() && self.view.probe.is_none() && self.connection.is_up() {
+        if has_waiters {
+            self.probe();
+        }
+    }
+
+    /// Asks for all events up to the end of the log. One probe at a time serves all who wait.
+    fn probe(&mut self) {
+        if self.view.is_usable() && self.view.probe.is_none() && self.connection.is_up() {
             self.view.probe = Some((self.request_view_pages(Purpose::Probe), self.input));
         }
     }

@@ -1,6 +1,6 @@
 //! Calls a script's listeners, routes and timers: builds their arguments, and converts what they return.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use dacapo_core::{
     CorrelationId, Event, Key, WallTime,
@@ -15,15 +15,16 @@ use serde_json::Value;
 use super::{
     LuaService, LuaState,
     numbers::CounterChange,
+    reads::Cause,
     registered::Handler,
-    run::{CallKind, Demand, Run, SentEvent},
+    run::{CallKind, Demand, Run, SentEvent, ValueWrite},
     stack::ValueRef,
     value,
     visible_state::VisibleState,
     vm::{CallError, CallOutcome, Reader, is_old},
 };
 use crate::salt;
-use crate::service::{Context, Inconsistent, Interrupt, Request, Response, Route};
+use crate::service::{Context, Inconsistent, Interrupt, Method, Request, Response, Route};
 use crate::timer::ROUTE_PREFIX;
 
 /// What a call asks of the bus: the events to send, the keys to guard, and the changes of counters.
@@ -113,18 +114,23 @@ impl LuaService {
         visible: &VisibleState,
         context: &mut Context<'_, LuaState>,
     ) -> Result<Run, Interrupt> {
-        self.listen_after(Run::idle(), event, visible, context)
+        self.listen_after(&BTreeMap::new(), event, visible, context)
     }
 
     /// Calls the listeners of an event, on top of what an earlier call wrote.
     pub(super) fn listen_after(
         &self,
-        earlier: Run,
+        earlier: &BTreeMap<String, ValueWrite>,
         event: &Event,
         visible: &VisibleState,
         context: &mut Context<'_, LuaState>,
     ) -> Result<Run, Interrupt> {
-        self.call_listeners(earlier, event, &mut |asked| self.read_key(context, Some(visible), asked))
+        let call = |read: &mut Reader<'_>| {
+            let mut combined = Run::idle();
+            combined.writes.clone_from(earlier);
+            self.call_listeners(combined, event, read)
+        };
+        self.call_reading(Cause::Event(event, Some(visible)), context, call, |run| &run.guarded_reads)
     }
 
     pub(super) fn call_listeners(
@@ -158,10 +164,18 @@ impl LuaService {
         request: &Request,
         context: &mut Context<'_, LuaState>,
     ) -> Result<(Response, Intent), Interrupt> {
-        let (response, mut run) =
-            self.call_route(request, context.now().wall, &mut |asked| self.read_key(context, None, asked))?;
-        run.take_numbers();
-        Ok((response, Intent::of(&run)))
+        // The bus gets no guards of a request that commits nothing. A response without events is stored if the request has a key.
+        let is_command = request.method != Method::Get && request.idempotency_key.is_some();
+        let now = context.now().wall;
+        let call = |read: &mut Reader<'_>| {
+            let (response, mut run) = self.call_route(request, now, read)?;
+            run.take_numbers();
+            let has_events = response.status < 400 && !(run.sends.is_empty() && run.numbers.is_empty());
+            let commits = has_events || (is_command && response.status < 500);
+            Ok((response, if commits { Intent::of(&run) } else { Intent::default() }))
+        };
+        let cause = if is_command { Cause::Command } else { Cause::Query };
+        self.call_reading(cause, context, call, |(_, intent)| &intent.reads)
     }
 
     /// Calls a route or a timer.
@@ -252,21 +266,30 @@ impl LuaService {
         inconsistent: &Inconsistent<'_>,
         context: &mut Context<'_, LuaState>,
     ) -> Result<Intent, Interrupt> {
+        let now = context.now().wall;
+        let call = |read: &mut Reader<'_>| self.call_receipt_listeners(inconsistent, now, read);
+        self.call_reading(Cause::Command, context, call, |intent| &intent.reads)
+    }
+
+    fn call_receipt_listeners(
+        &self,
+        inconsistent: &Inconsistent<'_>,
+        now: WallTime,
+        read: &mut Reader<'_>,
+    ) -> Result<Intent, Interrupt> {
         let mut all = Run::idle();
         for event in inconsistent.events {
             let Some(handler) = self.vm.registered.receipts.get(&event.event_type) else { continue };
-            let mut run =
-                Run::new(CallKind::Answering, digest_of(salt::current(), event.id.as_str()), context.now().wall);
+            let mut run = Run::new(CallKind::Answering, digest_of(salt::current(), event.id.as_str()), now);
             run.idempotency_key.clone_from(&inconsistent.request.idempotency_key);
             run.writes.clone_from(&all.writes);
             self.note_numbers(&mut run, event.data.as_str());
-            let outcome =
-                self.vm.invoke(run, &mut |asked| self.read_key(context, None, asked), &handler.function, |lua| {
-                    let data: Value = event.data.to().map_err(mlua::Error::external)?;
-                    let correlation = event.correlation.as_ref().map(CorrelationId::as_str);
-                    let (event_type, key) = (event.event_type.as_str(), event.key.as_str());
-                    ("inconsistent", event_type, key, correlation, value::to_lua(lua, &data)?).into_lua_multi(lua)
-                });
+            let outcome = self.vm.invoke(run, read, &handler.function, |lua| {
+                let data: Value = event.data.to().map_err(mlua::Error::external)?;
+                let correlation = event.correlation.as_ref().map(CorrelationId::as_str);
+                let (event_type, key) = (event.event_type.as_str(), event.key.as_str());
+                ("inconsistent", event_type, key, correlation, value::to_lua(lua, &data)?).into_lua_multi(lua)
+            });
             outcome.result.map_err(to_interrupt)?;
             let is_sent_again = |sent: &SentEvent| sent.event_type == event.event_type && sent.key == event.key;
             if outcome.run.reads.is_empty() && outcome.run.sends.iter().any(is_sent_again) {

@@ -2,7 +2,7 @@
 //!
 //! The list of events that a value lacks is itself stored among the gathered values, so that it is saved with them.
 
-use std::sync::Arc;
+use std::{collections::BTreeSet, sync::Arc};
 
 use dacapo_core::{Data, Event, digest::digest_of};
 use mlua::{IntoLuaMulti as _, Value as LuaValue};
@@ -13,6 +13,7 @@ use super::{
     LuaService, LuaState,
     calls::to_interrupt,
     gathered::hidden,
+    reads::Cause,
     run::{CallKind, Run},
     store::Change,
     value,
@@ -32,8 +33,11 @@ impl LuaService {
     pub fn into_code(self) -> Code {
         Code::with_show(self, true, |script, key, context| {
             let name = key.as_str();
-            let value =
-                if script.is_old { script.gathered().value(name) } else { script.read_key(context, None, name)? };
+            if script.is_old {
+                return Ok(script.gathered().value(name).unwrap_or_default());
+            }
+            let none = BTreeSet::new();
+            let (value, _) = script.call_reading(Cause::Query, context, |read| Ok((read(name)?, &none)), |it| it.1)?;
             Ok(value.unwrap_or_default())
         })
     }

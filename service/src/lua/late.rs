@@ -15,7 +15,7 @@ use std::{
 use dacapo_core::{Event, Version};
 use serde_json::Value;
 
-use super::{LuaService, LuaState, former::is_large, memo::After, run::Run};
+use super::{LuaService, LuaState, former::is_large, memo::After, reads::Cause, run::Run, vm::Reader};
 use crate::service::{Context, Interrupt};
 
 /// The minimum number of events between two milestones.
@@ -129,11 +129,14 @@ impl LuaService {
             return Ok(Some(Run::idle()));
         }
         let mut needs_state = false;
-        let result = self.call_listeners(Run::idle(), event, &mut |asked| {
-            // The state is needed for the event's own key, and for values that several keys write. The error only ends the call.
-            needs_state |= asked == event.key.as_str() || self.gathered().is_foreign(asked);
-            if needs_state { Err(Interrupt::Behind) } else { self.read_key(context, None, asked) }
-        });
+        let call = |read: &mut Reader<'_>| {
+            self.call_listeners(Run::idle(), event, &mut |asked| {
+                // The state is needed for the event's own key, and for values that several keys write. The error only ends the call.
+                needs_state |= asked == event.key.as_str() || self.gathered().is_foreign(asked);
+                if needs_state { Err(Interrupt::Behind) } else { read(asked) }
+            })
+        };
+        let result = self.call_reading(Cause::Event(event, None), context, call, |run| &run.guarded_reads);
         if needs_state || result.as_ref().is_ok_and(|run| !run.writes.is_empty()) {
             stateful().insert(event.event_type.clone());
             return Ok(None);

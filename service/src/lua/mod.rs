@@ -53,6 +53,7 @@ mod machine;
 mod memo;
 mod numbers;
 mod old;
+mod reads;
 mod refolding;
 mod registered;
 mod run;

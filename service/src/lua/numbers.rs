@@ -144,9 +144,8 @@ impl LuaService {
         if run.sends.is_empty() {
             return Ok(false);
         }
-        let mut changed = Run::idle();
-        changed.writes.extend(run.writes.get(name).map(|written| (name.to_owned(), written.clone())));
-        match repeating(|| self.listen_after(changed, event, visible, context)) {
+        let changed = BTreeMap::from_iter(run.writes.get(name).map(|written| (name.to_owned(), written.clone())));
+        match repeating(|| self.listen_after(&changed, event, visible, context)) {
             Ok(again) => Ok(again.sends != run.sends),
             Err(Interrupt::Failed(_)) => Ok(true),
             Err(interrupt) => Err(interrupt),

@@ -43,7 +43,7 @@ use super::{
 use crate::bookkeeping::SCRIPT_COUNTED;
 use crate::form::Unreadable;
 use crate::instance::ids::RequestIdentity;
-use crate::service::{Checkpoint, Context, Inconsistent, Interrupt, Method, Request, Response, Route, Service};
+use crate::service::{Checkpoint, Context, Inconsistent, Interrupt, Request, Response, Route, Service};
 use crate::timer::{Tick, Timer};
 
 /// How a script is run.
@@ -506,11 +506,7 @@ impl Service for LuaService {
             let again = checks::diff_route_rerun(request.route, &answered, &again);
             checks::record(self, context, Position::ZERO, [(Check::SecondCall, again), (Check::Errors, None)]);
         }
-        let (response, mut intent) = answered;
-        if request.method == Method::Get && intent.sends.is_empty() {
-            // It decides nothing.
-            intent.reads.clear();
-        }
+        let (response, intent) = answered;
         if response.status < 400 {
             self.send(intent, &self.cause_of(request), context)?;
         } else {

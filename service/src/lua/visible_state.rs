@@ -8,16 +8,13 @@ use std::{
 
 use dacapo_core::{Event, Expectation, Key, Version, invocation};
 use mlua::MultiValue;
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use super::{
     LuaService, LuaState,
-    api::{EVENTS_OF, KEYS_OF},
-    calls::{Intent, event_json},
+    calls::Intent,
     former::has_more_entries,
-    forms::ANY_VALUE,
     gathered::{GatheredView, Writes},
-    long_numbers::has_long_number,
     memo::After,
     run::{CallKind, Demand, Run, SentEvent, ValueWrite},
     sent_from,
@@ -141,9 +138,7 @@ impl LuaService {
         context: &mut Context<'_, LuaState>,
     ) -> Result<VisibleState, Interrupt> {
         let state = context.state(&event.key)?;
-        if let Some(reason) = &state.broken {
-            return Err(Interrupt::Failed(format!("the state of {} cannot be used: {reason}", event.key)));
-        }
+        state.require_usable(&event.key)?;
         // A number that the state's rebuild handlers drew from a counter is known only once the view has reached that event.
         if state.counted_at > dacapo_core::Position::ZERO {
             context.must_have_seen(state.counted_at);
@@ -270,63 +265,20 @@ impl LuaService {
         }
     }
 
-    /// Reads the value of any name for a listener or route. It is the first of these: a *live* value, which only listeners write;
-    /// a *foreign* one, which events of other keys write; the state of the key. Special prefixes ask for events or for names.
-    pub(super) fn read_key(
-        &self,
-        context: &mut Context<'_, LuaState>,
-        visible: Option<&VisibleState>,
-        name: &str,
-    ) -> Result<Option<Arc<Value>>, Interrupt> {
-        if let Some(key) = name.strip_prefix(EVENTS_OF) {
-            let Ok(key) = Key::new(key.to_owned()) else { return Ok(None) };
-            let events = context.events(&key)?;
-            let parsed = events.iter().map(|event| event_json(event)).collect::<Value>();
-            let texts = events.iter().map(|it| it.data.as_str()).filter(|text| !self.is_old && has_long_number(text));
-            return Ok(Some(Arc::new(Value::Array(vec![parsed, texts.collect()]))));
-        }
-        context.viewing();
-        self.require_complete(name, context)?;
-        if let Some(pattern) = name.strip_prefix(KEYS_OF) {
-            return Ok(Some(Arc::new(json!(self.gathered().keys(pattern)))));
-        }
-        {
-            let gathered = self.gathered();
-            if let Some(live) = gathered.live(name) {
-                context.set_folded_types(None);
-                return Ok(live.value());
-            }
-            if gathered.is_foreign(name) {
-                drop(gathered);
-                self.require_complete(ANY_VALUE, context)?;
-                context.viewed_values();
-                return Ok(match visible {
-                    Some(visible) => self.gathered_value(visible, name),
-                    None => self.gathered().value(name),
-                });
-            }
-        }
-        if let Some(visible) = visible.filter(|visible| visible.key == name) {
-            return Ok(visible.own.clone());
-        }
-        let Ok(key) = Key::new(name.to_owned()) else { return Ok(None) };
-        let (_, folded) = context.version_of_state(&key)?;
-        if self.gathered().version(&key) > folded && !context.is_historical() {
-            // The followed log has events that this state lacks, so the state must be fetched first.
-            return Err(Interrupt::Missing(key));
-        }
-        let state = context.state(&key)?;
-        context.must_have_seen(state.counted_at);
-        match &state.broken {
-            Some(reason) => Err(Interrupt::Failed(format!("the state of {key} cannot be used: {reason}"))),
-            None => Ok(state.value.clone()),
-        }
-    }
-
     /// Puts the sent events into the batch. Where a version is expected, it is that of the key's state.
     pub(super) fn send(&self, left: Intent, cause: &str, context: &mut Context<'_, LuaState>) -> Result<(), Interrupt> {
         left.keep_whole(context);
         let Intent { sends, guards, reads, numbers } = left;
+        let demanding = sends.iter().filter(|sent| sent.demand != Demand::Nothing).map(|sent| &sent.key);
+        let demanded: Vec<&Key> = demanding.chain(&guards).collect();
+        context.states(demanded.iter().copied())?;
+        // Gathered values have no state of a key behind them, and scripts of the old platform have only such values.
+        let states_read = reads.into_iter().filter(|_| !self.is_old).filter_map(|name| Key::new(name).ok());
+        let states_read: Vec<Key> = states_read.filter(|key| context.has_read(key)).collect();
+        if context.has_viewed_values() {
+            self.prefetch(demanded, context)?;
+            states_read.iter().try_for_each(|key| self.checked_version(key, context).map(drop))?;
+        }
         for key in guards {
             // The version is that of the key's own state. The gathered values of the key must be just as new.
             self.checked_version(&key, context)?;
@@ -338,9 +290,7 @@ impl LuaService {
                 versions.insert(sent.key.clone(), self.checked_version(&sent.key, context)?);
             }
         }
-        // Gathered values have no state of a key behind them, and scripts of the old platform have only such values.
-        let states_read = reads.into_iter().filter(|_| !self.is_old).filter_map(|name| Key::new(name).ok());
-        states_read.filter(|key| !versions.contains_key(key)).for_each(|key| context.guard_if_read(key));
+        states_read.into_iter().filter(|key| !versions.contains_key(key)).for_each(|key| context.guard_read(key));
         for SentEvent { event_type, key, correlation, data, line, caller, .. } in sends {
             if self.settings.compares {
                 sent_from::record(&event_type, &key, &data, cause, &line);

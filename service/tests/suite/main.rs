@@ -8,3 +8,4 @@ mod runner;
 mod state_stores;
 mod typed;
 mod unwinding;
+mod wide_scripts;

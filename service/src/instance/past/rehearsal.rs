@@ -128,20 +128,22 @@ impl Replay<'_> {
     ) -> Result<Ran<T>, StoreError> {
         (self.instance.states, self.instance.queries) =
             (States::new(self.instance.service.new_state()), Queries::default());
-        // The key to load next, and whether its state (`true`) or its events (`false`) are wanted.
-        let mut to_load = own_key.map(|key| (key.clone(), true));
+        // The keys to load next, and whether their states (`true`) or their events (`false`) are wanted.
+        let (mut to_load, mut are_states) = (Vec::from_iter(own_key.cloned()), true);
         loop {
-            if let Some((key, is_state)) = to_load {
+            for key in to_load {
                 let (position, read) = past(&key);
                 let head = self.version_at(&key, position)?;
-                let load = if is_state { Self::load_state } else { Self::load_events };
+                let load = if are_states { Self::load_state } else { Self::load_events };
                 load(self, &key, read.map_or(head, |read| read.min(head)))?;
             }
             let (result, ran) = run(&mut self.instance);
-            to_load = match (&ran.missing, &result) {
-                (Some(key), _) => Some((key.clone(), true)),
-                (None, Err(Interrupt::Unread(key))) if self.instance.queries.read(key).is_none() => {
-                    Some((key.clone(), false))
+            // A handler may name a state as missing that is loaded.
+            let lacking = ran.missing.iter().filter(|key| self.instance.states.get(key).is_none());
+            (to_load, are_states) = match (Vec::from_iter(lacking.cloned()), &result) {
+                (keys, _) if !keys.is_empty() => (keys, true),
+                (_, Err(Interrupt::Unread(key))) if self.instance.queries.read(key).is_none() => {
+                    (vec![key.clone()], false)
                 }
                 _ => return Ok((result, ran)),
             };

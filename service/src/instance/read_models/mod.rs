@@ -43,8 +43,6 @@ const FORGOTTEN: &str = "$Forgotten";
 pub(super) struct ReadModels {
     all: Vec<Follower>,
     pub(super) directory: DataDirectory,
-    /// The number of the input at which the running request or delivery arrived.
-    pub(super) step_input: u64,
     waiters: BTreeSet<Waiter>,
 }
 
@@ -100,6 +98,10 @@ enum EndReason {
 }
 
 impl ReadModels {
+    pub(super) fn is_awaited_by(&self, waiter: Waiter) -> bool {
+        self.waiters.contains(&waiter)
+    }
+
     pub(super) fn new(models: Vec<AnyReadModel>) -> Self {
         assert!(models.len() <= READ_MODELS_MAX, "a service has at most {READ_MODELS_MAX} read models; join some");
         let mut all: Vec<Follower> = Vec::new();

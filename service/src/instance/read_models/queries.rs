@@ -28,7 +28,7 @@ impl<State: Default> Context<'_, State> {
         let Some(index) = all.iter().position(|follower| follower.model.storage == TypeId::of::<T>()) else {
             return Err(Interrupt::Failed(format!("the service has no read model in {}; add one", type_name::<T>())));
         };
-        if all[index].attempt.current_at >= Some(self.read_models.step_input)
+        if all[index].attempt.current_at >= Some(self.step.arrival.input)
             && let Some(storage) = all[index].storage().as_deref()
         {
             return Ok(query((storage as &dyn Any).downcast_ref().expect("it was found by its type")));

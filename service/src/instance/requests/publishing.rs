@@ -67,8 +67,6 @@ impl AnyInstance {
         let emitted = &batch.events[..batch.events.len() - 1];
         self.queues.begin_write(Waiter::Request(id), &open.handler(), emitted, self.now.monotonic);
         open.phase = Phase::Publish { batch, response, sent: false };
-        // From here on the request may take effect, which the response of an earlier run would deny.
-        open.unconfirmed = None;
         open.predates_forgetting = false;
         // The batch is sent ahead of later runs, which may write the keys that it guards.
         self.runnable.push_front(Waiter::Request(id));
@@ -109,6 +107,7 @@ impl AnyInstance {
                     open.refused = Some((events, response.clone()));
                 }
                 self.queues.on_refused((open.arrival.input, Waiter::Request(id)), [key.clone()]);
+                open.conflicts = Some((open.conflicts.take().map_or(1, |(count, _)| count + 1), key.clone()));
                 open.awaited_heads = vec![Head { key: key.clone(), version: *head }];
                 open.phase = Phase::LookUp { sent: false };
                 self.runnable.push_back(Waiter::Request(id));

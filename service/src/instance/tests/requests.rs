@@ -304,21 +304,12 @@ fn a_get_shows_its_states_as_of_one_moment_and_a_quiet_log_costs_one_read_of_eac
 }
 
 #[test]
-fn a_get_whose_states_cannot_be_confirmed_still_gets_its_response() {
-    let mut silent = rig_with_half_a_commit();
-    silent.lose_connection();
-    silent.pass(silent.instance.config.request_deadline);
-    assert_eq!(status(&silent, 1), (200, "[0,1]"));
-
-    let mut busy = rig_with_half_a_commit();
-    for _ in 0..10 {
-        for frame in busy.take_sent() {
-            let ToBus::Read(read) = frame else { continue };
-            busy.put("a", 1);
-            busy.answer_read(&read);
-        }
-    }
-    assert_eq!(status(&busy, 1).0, 200);
+fn a_get_whose_states_cannot_be_confirmed_gets_no_half_commit() {
+    let mut rig = rig_with_half_a_commit();
+    rig.lose_connection();
+    rig.pass(rig.instance.config.request_deadline);
+    let (status, body) = status(&rig, 1);
+    assert!(status == 503 && body.contains("for a connection to the bus"), "{status}: {body}");
 }
 
 #[test]

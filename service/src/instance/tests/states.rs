@@ -165,3 +165,22 @@ fn reads_wait_their_turn_when_many_states_are_missing() {
     while rig.answer_reads() > 0 {}
     assert_eq!(rig.answers.len(), 100);
 }
+
+#[test]
+fn large_states_are_evicted_by_their_size_but_a_long_past_does_not_make_a_state_large() {
+    use super::super::states::Budget;
+
+    let mut rig = Rig::ready();
+    // A sum has 8 bytes for each event, so 16 events of 1 KB make no state of 1 KB, and 400 do.
+    for (key, events) in (0..20).map(|n| (format!("k-{n:02}"), if n < 10 { 16 } else { 400 })) {
+        for _ in 0..events {
+            let event = rig.log(&key, "Put", &json!({ "n": 1, "note": "x".repeat(1_000) }));
+            rig.instance.apply(&event, dacapo_core::trace::How::Hydrated);
+        }
+    }
+    let states = &mut rig.instance.states;
+    assert!(!states.exceed(Budget { states: 20, bytes: 40_000 }));
+    let evicted = states.evict(Budget { states: 20, bytes: 1 }, &[Key::of("k-00")].into());
+    assert_eq!((evicted.len(), evicted[0].as_str()), (12, "k-01"), "the needed and the latest stay");
+    states.check_invariants();
+}

@@ -109,7 +109,7 @@ fn a_copy_that_waited_behind_its_request_gets_the_same_answer() {
             let receipt = Receipt::Inconsistent { key: refusal.events[0].key.clone(), head: Version(1), id: None };
             rig.frame(Receipts { request: refusal.request, receipts: vec![receipt] });
         }
-        rig.answer_reads();
+        while rig.answer_reads() > 0 {}
         assert_eq!((rig.answers[&2].status, &rig.answers[&2].body), (201, &rig.answers[&1].body));
     }
 }

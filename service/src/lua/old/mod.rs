@@ -180,10 +180,9 @@ impl LuaService {
         name: &str,
         context: &mut Context<'_, LuaState>,
     ) -> Result<Option<Arc<Value>>, Interrupt> {
-        if name.starts_with(EVENTS_OF) {
-            self.read_key(context, None, name)
-        } else {
-            Ok(self.value_with(overlay, name))
+        match name.strip_prefix(EVENTS_OF) {
+            Some(key) => self.read_events(key, context),
+            None => Ok(self.value_with(overlay, name)),
         }
     }
 

@@ -51,6 +51,7 @@ pub fn reach(bug: Bug) -> Reach {
         Bug::CallKeyByPlace | Bug::CauseByPlace => {
             return Reach::Beyond("a search makes no calls, and restores no backup");
         }
+        Bug::TornRead => return Reach::Beyond("no route of a search reads two keys"),
         Bug::GuardCountsOneType => return Reach::Beyond("a search limits no guard to types"),
         Bug::TimerOutlivesCancel | Bug::TimerFiresEarly => return Reach::Beyond("a search sets no timers"),
         // Only the bugs of a cluster have a profile there.

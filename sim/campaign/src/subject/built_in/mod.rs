@@ -1,9 +1,10 @@
-//! The scenarios of the binary: the bank, and four that reach what the bank cannot.
+//! The scenarios of the binary: the bank, and five that reach what the bank cannot.
 
 pub mod moving_consumer;
 pub mod renewals;
 pub mod rolling_update;
 pub mod subscriptions;
+pub mod totals;
 
 use dacapo_properties::Scenario;
 use dacapo_terminal::exit::Usage;
@@ -15,17 +16,16 @@ pub fn listed() -> Vec<Box<dyn Scenario>> {
 
 /// The scenario of this name.
 pub(super) fn named(name: &str) -> anyhow::Result<Box<dyn Scenario>> {
-    if name == moving_consumer::NAME {
-        return Ok(Box::new(moving_consumer::scenario()));
-    }
-    if name == renewals::NAME {
-        return Ok(Box::new(renewals::scenario()));
-    }
-    if name == rolling_update::NAME {
-        return Ok(Box::new(rolling_update::scenario()));
-    }
-    if name == subscriptions::NAME {
-        return Ok(Box::new(subscriptions::scenario()));
+    let unlisted = match name {
+        moving_consumer::NAME => Some(moving_consumer::scenario()),
+        renewals::NAME => Some(renewals::scenario()),
+        rolling_update::NAME => Some(rolling_update::scenario()),
+        subscriptions::NAME => Some(subscriptions::scenario()),
+        totals::NAME => Some(totals::scenario()),
+        _ => None,
+    };
+    if let Some(scenario) = unlisted {
+        return Ok(Box::new(scenario));
     }
     let mut known = Vec::new();
     for scenario in listed() {
