@@ -12,6 +12,7 @@ pub struct LuaLimits {
     /// deadline of a delivery. Counted in steps of `INSTRUCTIONS_STEP`.
     pub instructions: u64,
     /// Bytes of one instance's Lua interpreter, including its modules. What the state store holds does not count.
+    /// A value that leaves the interpreter may take as many, and so may all writes and sends of one call together.
     pub memory_bytes: usize,
     /// The longest that one call may take by this clock. None in a simulation, where instructions alone count: a clock
     /// of the system would make runs differ.

@@ -12,7 +12,7 @@ use std::{
 use dacapo_core::{CorrelationId, Data, EventType, Key, WallTime, digest::digest_of};
 use serde_json::Value;
 
-use super::{caller::Caller, gathered::Writes, long_numbers::LongNumbers, numbers::CounterChange};
+use super::{caller::Caller, gathered::Writes, long_numbers::LongNumbers, numbers::CounterChange, value};
 use crate::service::Interrupt;
 
 /// The kind of function that is being called, which determines what it may do.
@@ -108,6 +108,8 @@ pub(super) struct Run {
     pub(super) deadline_us: Option<u64>,
     /// While a body is generated: the integers in the earlier bodies of its sequence.
     pub(super) earlier_integers: Vec<i64>,
+    /// An upper bound of the bytes that its writes and sends take.
+    kept_bytes: usize,
     random: u64,
     time: WallTime,
 }
@@ -136,6 +138,7 @@ impl Run {
             instructions: 0,
             deadline_us: None,
             earlier_integers: Vec::new(),
+            kept_bytes: 0,
             random: seed,
             time,
         }
@@ -151,6 +154,20 @@ impl Run {
         self.sends.extend(later.sends);
         self.guards.extend(later.guards);
         self.guarded_reads.extend(later.guarded_reads);
+    }
+
+    /// Counts a value that may become a write or a send. Fails if all of those would take more than `limit` bytes.
+    pub(super) fn keep(&mut self, bytes: usize, limit: usize) -> Result<(), String> {
+        if self.kept_bytes + bytes > limit {
+            // A write may have replaced another, so they are measured.
+            let written = self.writes.values().filter_map(|write| write.value.as_deref()).map(value::bytes_of);
+            self.kept_bytes = written.chain(self.sends.iter().map(|sent| sent.data.as_str().len())).sum();
+        }
+        self.kept_bytes += bytes;
+        if self.kept_bytes > limit {
+            return Err(format!("what this call saves and sends {}", value::too_large(limit)));
+        }
+        Ok(())
     }
 
     /// Returns the written values, without their lines.

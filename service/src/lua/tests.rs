@@ -28,10 +28,14 @@ fn evaluated(code: &str) -> Result<Value, String> {
 /// Evaluates `code` in a script whose module `lib.one` has the text `module`.
 fn evaluated_beside(module: &str, code: &str) -> Result<Value, String> {
     let script = Script::of("test.lua", &format!("function run() {code} end")).with_module("lib.one", module);
-    let vm = Vm::load(&script, &limits()).map_err(|error| error.to_string())?;
+    result_of(&Vm::load(&script, &limits()).map_err(|error| error.to_string())?, "run")
+}
+
+/// Calls a global function as a listener.
+fn result_of(vm: &Vm, function: &str) -> Result<Value, String> {
     let run = Run::new(CallKind::Listening, 7, WallTime(1_700_000_000_000_000));
     let called = vm.call(run, &mut |_| Ok(None), |lua| {
-        let returned = lua.globals().get::<mlua::Function>("run")?.call::<mlua::Value>(())?;
+        let returned = lua.globals().get::<mlua::Function>(function)?.call::<mlua::Value>(())?;
         value::of_lua(lua, &returned)
     });
     called.result.map_err(|error| match error {
@@ -105,6 +109,40 @@ fn memory_has_an_end() {
     refused("local t = {} for i = 1, 100 do t[i] = ('x'):rep(1000000) .. i end", "needs more memory");
     // What is left over afterwards still works.
     assert!(evaluated("local ok = pcall(function() return ('x'):rep(100000000) end) return ok").is_ok());
+}
+
+#[test]
+fn what_leaves_lua_counts_once_for_each_reference() {
+    let start = "local text, list = ('x'):rep(100000), {} for n = 1, 200 do list[n] = text end";
+    for code in [
+        "return list",
+        "json.encode(list)",
+        "bus:send('A', 'k', true, nil, list)",
+        "redis:set('k', list)",
+        "for n = 1, 200 do list[n] = { [text] = true } end return list",
+        "local tree = {} for _ = 1, 60 do tree = { tree, tree } end return tree",
+        "for n = 1, 200 do redis:set('k' .. n, { text }) end",
+        "for n = 1, 200 do bus:send('A', 'k', true, nil, { text }) end",
+    ] {
+        refused(&format!("{start} {code}"), "needs more memory than the 16 MiB allowed");
+    }
+    let replaces = "for n = 1, 200 do redis:set('k', { text }) end";
+    assert_eq!(evaluated(&format!("{start} {replaces}")), Ok(Value::Null));
+}
+
+#[test]
+fn the_garbage_of_a_call_fails_no_later_one() {
+    let text =
+        "local function pages(count) local list = {} for n = 1, count do list[n] = ('x'):rep(500000) .. n end end
+        function small() return #('x'):rep(4000000) end
+        function large() pages(25) end
+        function too_large() pages(100) end
+        function caught() assert(not pcall(pages, 100)) return small() end";
+    for (function, succeeds) in [("large", true), ("too_large", false), ("caught", true)] {
+        let vm = Vm::load(&Script::of("test.lua", text), &limits()).expect("loads");
+        assert_eq!(result_of(&vm, function).is_ok(), succeeds, "{function}");
+        assert_eq!(result_of(&vm, "small"), Ok(json!(4_000_000)), "after {function}");
+    }
 }
 
 #[test]

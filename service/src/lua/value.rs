@@ -3,8 +3,14 @@
 //! A table is a list if its keys are 1 to n, and an object if they are strings. Other tables are refused, since a part of
 //! them would be lost. A list that was read from JSON is marked by a metatable, so it stays a list when it is empty. A list
 //! with nulls keeps its length and its nulls.
+//!
+//! JSON has a copy of a table or a string for each reference to it. So a conversion counts the bytes that it creates, and
+//! ends at the script's limit of memory.
 
-use std::{cell::RefCell, ffi::c_void};
+use std::{
+    cell::{Cell, RefCell},
+    ffi::c_void,
+};
 
 use dacapo_core::limits::DATA_DEPTH_MAX;
 use mlua::{AppDataRef, Error, Function, LightUserData, Lua, Table, Value as LuaValue};
@@ -27,6 +33,11 @@ const VALUES: &str = "values";
 /// The longest list. This is more nulls than a payload can hold.
 const LENGTH_MAX: usize = 1 << 20;
 
+/// What JSON takes in memory besides its texts: any value, the name of a field, and the first node of an object's tree.
+const VALUE_BYTES: usize = 32;
+const NAME_BYTES: usize = 32;
+const OBJECT_BYTES: usize = 512;
+
 const HOLES: &str = "is a list with holes; fill them, or use texts as keys";
 
 /// The function in the metatable of partial tables that fills in all fields of such a table. The prelude calls it too.
@@ -40,8 +51,12 @@ struct Metatables {
     partial: Table,
 }
 
-/// Creates the metatables, once for each Lua interpreter.
-pub(super) fn install(lua: &Lua) -> mlua::Result<()> {
+/// The most bytes that one [`Converter`] may create.
+struct BytesMax(usize);
+
+/// Creates the metatables, and sets the limit of conversions, once for each Lua interpreter.
+pub(super) fn install(lua: &Lua, bytes_max: usize) -> mlua::Result<()> {
+    lua.set_app_data(BytesMax(bytes_max));
     let mark = lua.create_table_from([("__name", "list")])?;
     let nulls_meta = lua.create_function(|lua, (length, values): (usize, usize)| {
         let nulls_meta = lua.create_table_from([(LENGTH, length), (VALUES, values)])?;
@@ -100,20 +115,32 @@ impl From<ValueRef<'_>> for Value {
 
 /// Converts a Lua value to JSON. An error's message names the field that cannot be converted.
 pub(super) fn of_lua(lua: &Lua, value: &LuaValue) -> mlua::Result<Value> {
-    let (mark, partial) = {
-        let lists = metatables(lua);
-        (lists.mark.to_pointer(), lists.partial.to_pointer())
-    };
-    let converter = Converter { mark, partial, incomplete: RefCell::default(), is_old: is_old(lua) };
-    loop {
-        let read = stack::read(lua, value, |item| converter.value(item, 0))?;
-        let incomplete = converter.incomplete.take();
-        if incomplete.is_empty() {
-            return read.map_err(|unfit| Error::RuntimeError(unfit.message()));
+    Converter::new(lua).convert(value, 0)
+}
+
+/// The bytes that a [`Converter`] has counted for this value.
+pub(super) fn bytes_of(value: &Value) -> usize {
+    match value {
+        Value::String(text) => text.len(),
+        Value::Array(items) => items.iter().map(|item| VALUE_BYTES + bytes_of(item)).sum(),
+        Value::Object(fields) if !fields.is_empty() => {
+            OBJECT_BYTES + fields.iter().map(|(name, field)| bytes_of_field(name) + bytes_of(field)).sum::<usize>()
         }
-        // A completed table has lost that metatable, so this ends.
-        incomplete.into_iter().try_for_each(|table| complete(lua, table))?;
+        _ => 0,
     }
+}
+
+fn bytes_of_field(name: &str) -> usize {
+    NAME_BYTES + name.len() + VALUE_BYTES
+}
+
+/// The end of the message about something that exceeds the limit.
+pub(super) fn too_large(bytes_max: usize) -> String {
+    format!(
+        "needs more memory than the {} MiB allowed, since a table or text is copied for each reference to it; \
+         refer to it by an id, or use less",
+        bytes_max >> 20
+    )
 }
 
 /// Why a value cannot be converted to JSON, and where in the value.
@@ -162,8 +189,11 @@ enum TableMark {
     },
 }
 
-/// Converts the values of one script to JSON.
-struct Converter {
+/// Converts values of one script to JSON. They share one limit of bytes.
+pub(super) struct Converter<'a> {
+    lua: &'a Lua,
+    limit: usize,
+    used: Cell<usize>,
     /// The address of the mark of lists.
     mark: *const c_void,
     /// The address of the metatable of partial tables. `incomplete` collects the partial tables that were found.
@@ -172,7 +202,46 @@ struct Converter {
     is_old: bool,
 }
 
-impl Converter {
+impl<'a> Converter<'a> {
+    pub(super) fn new(lua: &'a Lua) -> Self {
+        let Metatables { mark, partial, .. } = &*metatables(lua);
+        let (mark, partial) = (mark.to_pointer(), partial.to_pointer());
+        let limit = lua.app_data_ref::<BytesMax>().expect("it is installed with the metatables").0;
+        Self { lua, limit, used: Cell::new(0), mark, partial, incomplete: RefCell::default(), is_old: is_old(lua) }
+    }
+
+    /// Converts a value that will lie `depth` levels down. An error's message names the field that cannot be converted.
+    pub(super) fn convert(&self, value: &LuaValue, depth: usize) -> mlua::Result<Value> {
+        let used_before = self.used();
+        loop {
+            let read = stack::read(self.lua, value, |item| self.value(item, depth))?;
+            let incomplete = self.incomplete.take();
+            if self.used() > self.limit {
+                // The field at which the limit is reached depends on Lua's order, which differs from run to run.
+                return Err(Error::RuntimeError(JsonError::new(too_large(self.limit)).message()));
+            } else if incomplete.is_empty() {
+                return read.map_err(|unfit| Error::RuntimeError(unfit.message()));
+            }
+            // A completed table has lost that metatable, so this ends.
+            incomplete.into_iter().try_for_each(|table| complete(self.lua, table))?;
+            self.used.set(used_before);
+        }
+    }
+
+    pub(super) fn used(&self) -> usize {
+        self.used.get()
+    }
+
+    pub(super) fn limit(&self) -> usize {
+        self.limit
+    }
+
+    /// Counts bytes before they are allocated.
+    fn count(&self, bytes: usize) -> Result<(), JsonError> {
+        self.used.set(self.used() + bytes);
+        if self.used() > self.limit { Err(JsonError::new(too_large(self.limit))) } else { Ok(()) }
+    }
+
     fn value(&self, item: Item<'_>, depth: usize) -> Result<Value, JsonError> {
         match item {
             Item::Nil => Ok(Value::Null),
@@ -182,9 +251,12 @@ impl Converter {
             Item::Float(float) => Number::from_f64(float).map(Value::Number).ok_or_else(|| {
                 JsonError::new(format!("is {float}, which JSON does not support; check the calculation"))
             }),
-            Item::Text(text) => str::from_utf8(text)
-                .map(Value::from)
-                .map_err(|_| JsonError::new("is a text that is not valid UTF-8; encode it")),
+            Item::Text(text) => {
+                self.count(text.len())?;
+                let text =
+                    str::from_utf8(text).map_err(|_| JsonError::new("is a text that is not valid UTF-8; encode it"))?;
+                Ok(text.into())
+            }
             Item::Table(_) if depth >= DEPTH_MAX => Err(JsonError::new(format!(
                 "is nested more than {DEPTH_MAX} deep, or contains itself; save plain data"
             ))),
@@ -229,6 +301,7 @@ impl Converter {
             (own, TableMark::WithNulls { length, .. }) => own.max(length),
             (own, _) => own,
         };
+        self.count(length * VALUE_BYTES)?;
         let (mut items, mut fields) = (vec![Value::Null; length], Map::new());
         // The number of items that the table has, and the greatest index among them.
         let (mut filled, mut last) = (0, 0);
@@ -242,6 +315,7 @@ impl Converter {
                 }
                 Item::Text(name) => {
                     let name = str::from_utf8(name).map_err(|_| JsonError::new("has a name that is not UTF-8"))?;
+                    self.count(bytes_of_field(name) + if fields.is_empty() { OBJECT_BYTES } else { 0 })?;
                     fields.insert(name.to_owned(), self.value(value, depth + 1).map_err(|unfit| unfit.under(name))?);
                 }
                 other => return Err(bad_key(other)),
@@ -297,7 +371,7 @@ mod tests {
 
     fn lua() -> Lua {
         let lua = Lua::new();
-        install(&lua).unwrap();
+        install(&lua, 1 << 20).unwrap();
         lua
     }
 

@@ -5,7 +5,7 @@
 
 use std::sync::{
     Arc, Mutex, MutexGuard, PoisonError,
-    atomic::{AtomicBool, Ordering},
+    atomic::{AtomicBool, AtomicUsize, Ordering},
 };
 
 use mlua::{
@@ -21,7 +21,6 @@ use super::{
     registered::Registrations,
     run::{CallKind, Run, Stop},
     script::{Script, ScriptError},
-    value,
 };
 use crate::service::Interrupt;
 
@@ -66,6 +65,8 @@ pub(super) struct Vm {
     null_reader: Function,
     /// Whether `null_reader` is installed.
     is_without_states: AtomicBool,
+    /// If the interpreter has more bytes than this when a call begins, its garbage is collected first.
+    collect_above: AtomicUsize,
     pub(super) registered: Registrations,
     pub(super) limits: LuaLimits,
     /// What an old script wrote and sent while it was loaded.
@@ -90,6 +91,12 @@ pub(super) fn is_judge(lua: &Lua) -> bool {
 
 /// A judge lives for only one run, so its heap may grow to this percentage of what it uses before garbage is collected.
 const JUDGE_PAUSE_PERCENT: i32 = 500;
+
+/// The garbage of earlier calls may take one in this many of the free bytes. A smaller share needs more collections.
+const GARBAGE_SHARE: usize = 4;
+
+pub(super) const OUT_OF_MEMORY: &str =
+    "the script needs more memory than allowed; keep less in variables and more in redis";
 
 /// An interpreter without a script.
 fn new_lua() -> Result<Lua, ScriptError> {
@@ -149,6 +156,7 @@ impl Vm {
             reader,
             null_reader,
             is_without_states: AtomicBool::new(false),
+            collect_above: AtomicUsize::new(limits.memory_bytes / GARBAGE_SHARE),
             registered: Registrations::default(),
             limits: limits.clone(),
             initial: Run::idle(),
@@ -187,6 +195,7 @@ impl Vm {
         read: Option<&mut Reader<'_>>,
         body: impl FnOnce(&Lua) -> mlua::Result<R>,
     ) -> CallOutcome<R> {
+        self.collect_garbage_if_due();
         if let Some((clock, limit)) = &self.limits.time {
             run.deadline_us = Some((clock.now().monotonic + *limit).0);
         }
@@ -219,7 +228,22 @@ impl Vm {
             (None, Ok(returned)) => Ok(returned),
             (None, Err(error)) => Err(CallError::Failed(message_with_line(&error))),
         };
+        if matches!(&result, Err(CallError::Failed(sentence)) if sentence.ends_with(OUT_OF_MEMORY)) {
+            self.collect_above.store(0, Ordering::Relaxed);
+        }
         CallOutcome { result, run }
+    }
+
+    /// Lua's own collector knows nothing of the limit. It runs when a table or a string finds no room, but not when the buffer
+    /// does in which a string is built. So garbage near the limit would fail every call that builds one.
+    fn collect_garbage_if_due(&self) {
+        if self.lua.used_memory() > self.collect_above.load(Ordering::Relaxed) {
+            // Only a finalizer can fail, and scripts have none.
+            drop(self.lua.gc_collect());
+            let used = self.lua.used_memory();
+            let free = self.limits.memory_bytes.saturating_sub(used);
+            self.collect_above.store(used + free / GARBAGE_SHARE, Ordering::Relaxed);
+        }
     }
 
     /// Calls a function of the script.
@@ -302,9 +326,7 @@ pub(super) fn message_of(error: &Error) -> String {
         Error::CallbackError { cause, .. } | Error::WithContext { cause, .. } => return message_of(cause),
         Error::RuntimeError(text) => text.clone(),
         Error::SyntaxError { message, .. } => message.clone(),
-        Error::MemoryError(_) => {
-            "the script needs more memory than allowed; keep less in variables and more in redis".to_owned()
-        }
+        Error::MemoryError(_) => OUT_OF_MEMORY.to_owned(),
         other => other.to_string(),
     };
     let text = text.strip_prefix("runtime error: ").unwrap_or(&text);
@@ -385,6 +407,5 @@ fn is_prelude(location: &str) -> bool {
 /// Runs `prelude.lua`, the host's own Lua code.
 pub(super) fn run_prelude(lua: &Lua, host: Table) -> mlua::Result<()> {
     static PRELUDE: BytecodeCache = BytecodeCache::new();
-    value::install(lua)?;
     PRELUDE.load(lua, "=prelude", &[include_str!("prelude.lua")])?.call::<()>(host)
 }

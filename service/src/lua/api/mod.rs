@@ -48,6 +48,8 @@ pub(super) struct Host {
 /// Installs the sandbox and all globals.
 pub(super) fn install(lua: &Lua, host: &Host) -> mlua::Result<()> {
     let sandbox = sandbox::sandbox(lua, host)?;
+    lua.set_app_data(host.shared.clone());
+    value::install(lua, host.limits.memory_bytes)?;
     vm::run_prelude(lua, sandbox.clone())?;
     let globals = lua.globals();
     globals.set("bus", bus::bus(lua, host)?)?;
@@ -189,10 +191,13 @@ impl<'a> Arguments<'a> {
         new(text).or_else(|error| fail(self.lua, format!("{}: {error}", self.usage)))
     }
 
+    /// The call may keep the result, as a write or a send, so all that it keeps must fit into the limit of memory together.
     fn json(&mut self) -> mlua::Result<Value> {
-        let value = self.value();
-        value::of_lua(self.lua, &value)
-            .or_else(|error| fail(self.lua, format!("{}: {}", self.usage, vm::message_of(&error))))
+        let (value, converter) = (self.value(), value::Converter::new(self.lua));
+        let shared = self.lua.app_data_ref::<SharedRun>().expect("it is installed with the globals").clone();
+        let json = converter.convert(&value, 0).map_err(|error| vm::message_of(&error));
+        let json = json.and_then(|json| shared.lock().keep(converter.used(), converter.limit()).map(|()| json));
+        json.or_else(|why| fail(self.lua, format!("{}: {why}", self.usage)))
     }
 
     fn data(&mut self, shared: &SharedRun) -> mlua::Result<Data> {

@@ -18,11 +18,19 @@ pub(super) fn sandbox(lua: &Lua, host: &Host) -> mlua::Result<Table> {
             Some(Stop::Interrupt(_)) => Err(Error::RuntimeError("a state must be fetched first".to_owned())),
         })?,
     )?;
-    // Returns a caught error as the script sees it: a text without a line of the prelude.
+    // Returns a caught error as the script sees it: a text without a line of the prelude. If memory has run out, the garbage
+    // is collected, so that the script can go on.
     table.set(
         "said",
         lua.create_function(|lua, error: LuaValue| match error {
-            LuaValue::Error(error) => lua.create_string(vm::message_of(&error)).map(LuaValue::String),
+            LuaValue::Error(error) => {
+                let message = vm::message_of(&error);
+                if message == vm::OUT_OF_MEMORY {
+                    lua.gc_collect()?;
+                }
+                lua.create_string(message).map(LuaValue::String)
+            }
+            LuaValue::String(text) if text == "not enough memory" => lua.gc_collect().map(|()| LuaValue::String(text)),
             LuaValue::String(text) => match text.to_str().ok().as_deref().and_then(vm::after_prelude) {
                 Some(message) => lua.create_string(message).map(LuaValue::String),
                 None => Ok(LuaValue::String(text)),
@@ -57,6 +65,7 @@ pub(super) fn sandbox(lua: &Lua, host: &Host) -> mlua::Result<Table> {
             Ok(())
         })?,
     )?;
+    table.set("is_judge", vm::is_judge(lua))?;
     table.set("load", lua.globals().get::<LuaValue>("load")?)?;
     let shared = host.shared.clone();
     table.set(
