@@ -340,8 +340,8 @@ impl Memory for Batch<'_> {
         &mut self.record(declaration, id).entry
     }
 
-    fn find(&mut self, declaration: usize, id: &str) -> Option<&Entry> {
-        Some(&self.find_record(declaration, id)?.entry)
+    fn find(&mut self, declaration: usize, id: &str) -> Option<&mut Entry> {
+        Some(&mut self.find_record(declaration, id)?.entry)
     }
 
     fn put_call(&mut self, request: &EventId, call: OpenCall) {

@@ -70,7 +70,9 @@ impl Batch<'_> {
         let own = self.find_record(outcome.declaration, id).map(|record| record.trail.clone());
         let mut trail = BTreeSet::from_iter(own.unwrap_or_default());
         for lookup in outcome.lookups.iter().take(LOOKUPS_MAX) {
-            trail.extend(self.find_record(outcome.declaration, &lookup.id).and_then(|record| record.trail.last()));
+            trail.extend(
+                self.find_record(outcome.declaration, &lookup.id).and_then(|record| record.trail.last().copied()),
+            );
         }
         trail.extend(outcome.request.iter().flat_map(|request| &request.events).map(|event| event.position));
         trail.insert(judged.position);
@@ -79,7 +81,7 @@ impl Batch<'_> {
     }
 
     /// Reads a record without creating it, and without causing its dossier to be saved again.
-    pub(super) fn find_record(&mut self, declaration: usize, id: &str) -> Option<&Record> {
+    pub(super) fn find_record(&mut self, declaration: usize, id: &str) -> Option<&mut Record> {
         if self.slots.get(id).is_none() && self.looked_up.get(id).is_none() {
             // Time spent on the disk is not charged to a declaration.
             let running = self.switch_timer(None);
@@ -88,8 +90,11 @@ impl Batch<'_> {
             self.looked_up.insert(id.to_owned(), dossier);
             self.switch_timer(running);
         }
-        let dossier = self.slots.get(id).map(|slot| &self.dossiers[*slot].1).or_else(|| self.looked_up.get(id))?;
-        dossier.records.get(&declaration).map(Box::as_ref)
+        let dossier = match self.slots.get(id) {
+            Some(slot) => &mut self.dossiers[*slot].1,
+            None => self.looked_up.get_mut(&id.to_owned())?,
+        };
+        dossier.records.get_mut(&declaration).map(Box::as_mut)
     }
 }
 

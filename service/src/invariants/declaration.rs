@@ -1,16 +1,21 @@
 //! A workflow or an invariant in the form that the evaluator uses, whichever language it was written in.
 
-use std::{collections::BTreeSet, fmt, sync::Arc, time::Duration};
+use std::{collections::BTreeSet, fmt, rc::Rc, sync::Arc, time::Duration};
 
 use dacapo_core::{Event, EventType, WallTime, call::Called};
 use serde_json::Value;
 
 use super::{
-    Objection, Observed, Reading, Rule, Steps,
+    FoldState, Objection, Observed, Reading, Rule, Steps,
     names::{NamedType, Names},
     observed::line_of_caller,
     state::Live,
 };
+
+/// The longest id. Each id is a row in the cache of `dacapo check`.
+pub(crate) const ID_BYTES_MAX: usize = 1_024;
+/// The most ids of one event. They are in memory together, with about 1 KiB each. An event of 1 MiB hardly lists more.
+pub(crate) const IDS_MAX: usize = 100_000;
 
 /// A function that returns the ids which an event belongs to.
 pub(crate) type By = Arc<dyn Fn(&Observed<'_>) -> Result<Vec<String>, Objection> + Send + Sync>;
@@ -106,14 +111,18 @@ pub(crate) trait Fold: Send + Sync {
     /// Applies an event. Changes made before an objection stay. If `live` holds the state, `state` is out of date.
     fn step(
         &self,
-        state: &mut Value,
-        live: &mut Option<Box<dyn Live>>,
+        state: &mut FoldState,
+        live: &mut Option<Rc<dyn Live>>,
         event: &Observed<'_>,
         id: &str,
     ) -> Result<(), Objection>;
+    /// Whether its functions take a large state in [parts](super::parts).
+    fn splits_states(&self) -> bool {
+        false
+    }
     fn has_at_rest(&self) -> bool;
     /// Checks whether an id may stay as it is, without changing the state. `time` is that of the id's last event.
-    fn at_rest(&self, state: &mut Value, live: Option<&dyn Live>, id: &str, time: WallTime) -> Result<(), Objection>;
+    fn at_rest(&self, state: &FoldState, live: Option<&dyn Live>, id: &str, time: WallTime) -> Result<(), Objection>;
 }
 
 impl Declaration {
@@ -157,6 +166,11 @@ impl fmt::Debug for Declaration {
     }
 }
 
+/// Collects what a `by` in Rust has returned. One id beyond the limit is enough for the evaluator to refuse them.
+pub(super) fn ids_as_texts(ids: impl IntoIterator<Item: ToString>) -> Vec<String> {
+    ids.into_iter().take(IDS_MAX + 1).map(|id| id.to_string()).collect()
+}
+
 /// What the builders of workflows and of invariants have in common.
 #[derive(Clone)]
 pub(super) struct Common {
@@ -185,7 +199,7 @@ impl Common {
         self.by = Some(Arc::new(move |event| {
             event.record_call_access();
             let ids = Objection::catch_panic(|| by(event))?;
-            Ok(ids.into_iter().map(|id| id.to_string()).collect())
+            Ok(ids_as_texts(ids))
         }));
     }
 

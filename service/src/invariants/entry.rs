@@ -4,9 +4,8 @@ use std::{collections::VecDeque, time::Duration};
 
 use dacapo_core::{EventType, Position, WallTime};
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
 
-use super::Objection;
+use super::{FoldState, Objection};
 
 /// What is known of one id of one declaration.
 #[doc(hidden)]
@@ -15,8 +14,8 @@ use super::Objection;
 #[non_exhaustive]
 pub struct Entry {
     /// The state of an invariant. It is null for a workflow.
-    #[serde(skip_serializing_if = "Value::is_null")]
-    pub state: Value,
+    #[serde(skip_serializing_if = "FoldState::is_null")]
+    pub state: FoldState,
     /// The last step of a workflow.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub step: Option<EventType>,
@@ -94,7 +93,7 @@ impl Entry {
     /// Stops judging the id. The first reason is kept. After a mistake the state is kept too, since messages show it.
     pub(super) fn stop_judging(&mut self, reason: NotJudged) {
         if reason.cause == Cause::Forgotten {
-            self.state = Value::Null;
+            self.state = FoldState::default();
         }
         self.unsatisfied = None;
         self.cases.clear();

@@ -15,6 +15,7 @@
 use std::{
     cell::OnceCell,
     collections::{BTreeMap, BTreeSet, VecDeque},
+    rc::Rc,
     sync::Arc,
 };
 
@@ -27,12 +28,10 @@ use serde_json::Value;
 use super::{
     AnsweredRequest, Cause, Declaration, Declarations, Entry, LiveStates, NotJudged, Objection, Observed, OpenCall,
     RecordedRequest, Rule, RuleOutcome, RuleVerdict, Skip,
-    declaration::Logic,
+    declaration::{ID_BYTES_MAX, IDS_MAX, Logic},
     rules::{History, RuleRunner},
     state::Live,
 };
-
-const ID_BYTES_MAX: usize = 1_024;
 
 /// Appended to the reason why a key is not judged, if the key stands for an unknown id.
 const UNKNOWN_ID: &str = "; so `by` names no id, and one that misses this event may be accused wrongly";
@@ -49,8 +48,8 @@ pub fn happened(event: &Event) -> WallTime {
 pub trait Memory {
     /// Returns an entry for changing it. A new id gets the default entry.
     fn entry(&mut self, declaration: usize, id: &str) -> &mut Entry;
-    /// Returns an entry for reading it, without creating one.
-    fn find(&mut self, declaration: usize, id: &str) -> Option<&Entry>;
+    /// Returns an entry for reading it, without creating one. The caller may only change the form of its state.
+    fn find(&mut self, declaration: usize, id: &str) -> Option<&mut Entry>;
     fn put_call(&mut self, request: &EventId, call: OpenCall);
     fn take_call(&mut self, request: &EventId) -> Option<OpenCall>;
 
@@ -85,8 +84,8 @@ impl Memory for InMemory {
         self.entries.entry((declaration, id.to_owned())).or_default()
     }
 
-    fn find(&mut self, declaration: usize, id: &str) -> Option<&Entry> {
-        self.entries.get(&(declaration, id.to_owned()))
+    fn find(&mut self, declaration: usize, id: &str) -> Option<&mut Entry> {
+        self.entries.get_mut(&(declaration, id.to_owned()))
     }
 
     fn put_call(&mut self, request: &EventId, call: OpenCall) {
@@ -293,7 +292,7 @@ impl Evaluator {
                 // The id is not judged any more, or no event has reached its fold.
                 _ if entry.not_judged.is_some() || entry.position == Position::ZERO => continue,
                 Logic::Steps(steps) => steps.at_rest(entry),
-                Logic::Fold(fold) => fold.at_rest(&mut entry.state, live.as_deref(), id, entry.time),
+                Logic::Fold(fold) => fold.at_rest(&entry.state, live.as_deref(), id, entry.time),
             };
             match verdict {
                 Err(mistake) if mistake.is_mistake => {
@@ -315,7 +314,7 @@ impl Evaluator {
         for ((declaration, id), live) in memory.live_states().map_or_default(std::mem::take).0 {
             let entry = memory.entry(declaration, &id);
             match (*live).to_json() {
-                Ok(state) => entry.state = state,
+                Ok(state) => entry.state = state.into(),
                 Err(error) => {
                     let objection = Failure::Objection(error.into()).apply_to(entry, entry.position);
                     mistakes.push(Notice::new(declaration, id, objection));
@@ -433,7 +432,7 @@ impl Turn<'_, '_> {
     fn fold(
         &self,
         entry: &mut Entry,
-        live: &mut Option<Box<dyn Live>>,
+        live: &mut Option<Rc<dyn Live>>,
         keep_live: bool,
         id: &str,
     ) -> Result<(), Objection> {
@@ -447,7 +446,7 @@ impl Turn<'_, '_> {
             Logic::Steps(steps) => steps.apply(entry, &steps.step_of(event.event), event.happened),
             Logic::Fold(fold) => {
                 if is_first {
-                    entry.state = fold.start();
+                    entry.state = fold.start().into();
                 }
                 let verdict = fold.step(&mut entry.state, live, event, id);
                 entry.store_state(live, keep_live).and(verdict)
@@ -497,7 +496,7 @@ impl Failure {
 fn record_states(history: &mut History, memory: &mut dyn Memory, notices: &[Notice], position: Position) {
     for Notice { declaration, id, .. } in notices {
         if let Some(entry) = memory.find(*declaration, id).filter(|entry| entry.position == position) {
-            history.record_state((*declaration, id.clone()), position, &entry.state);
+            history.record_state(*declaration, id, position, &entry.state);
         }
     }
 }
@@ -517,6 +516,11 @@ fn call_answered_by(memory: &mut dyn Memory, event: &Event) -> Option<OpenCall> 
 fn ids_of(declaration: &Declaration, event: &Observed<'_>) -> Result<BTreeSet<String>, Objection> {
     let Some(by) = &declaration.by else { return Ok([event.key.to_string()].into()) };
     let ids = by(event)?;
+    if ids.len() > IDS_MAX {
+        return Err(Objection::mistake(format!(
+            "`by` returns more than {IDS_MAX} ids for one event; return one id for all, and keep them in its state"
+        )));
+    }
     if ids.iter().any(|id| id.len() > ID_BYTES_MAX) {
         return Err(Objection::mistake(format!("`by` returns an id of more than {ID_BYTES_MAX} bytes; shorten it")));
     }

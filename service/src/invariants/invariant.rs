@@ -1,13 +1,13 @@
 //! An invariant in Rust: a fold for each id, made of closures.
 
-use std::{any::Any, sync::Arc, time::Duration};
+use std::{any::Any, rc::Rc, sync::Arc, time::Duration};
 
 use dacapo_core::WallTime;
 use serde::{Serialize, de::DeserializeOwned};
 use serde_json::Value;
 
 use super::{
-    Declarations, Objection, Observed,
+    Declarations, FoldState, Objection, Observed,
     declaration::{Common, Fold, Logic},
     names::{NamedType, Names},
     state::Live,
@@ -125,15 +125,18 @@ impl<S: Serialize + DeserializeOwned + 'static> Fold for Invariant<S> {
 
     fn step(
         &self,
-        state: &mut Value,
-        live: &mut Option<Box<dyn Live>>,
+        state: &mut FoldState,
+        live: &mut Option<Rc<dyn Live>>,
         event: &Observed<'_>,
         id: &str,
     ) -> Result<(), Objection> {
-        let typed: &mut dyn Any = match live {
-            Some(typed) => &mut **typed,
-            None => &mut **live.insert(Box::new(S::deserialize(&*state)?)),
+        let typed = match live {
+            Some(typed) => typed,
+            None => live.insert(Rc::new(S::deserialize(&*state.json())?)),
         };
+        let is_kept =
+            || Objection::mistake("a rule has kept the result of `get_shared`; drop it in the rule".to_owned());
+        let typed: &mut dyn Any = Rc::get_mut(typed).ok_or_else(is_kept)?;
         let typed = typed.downcast_mut::<S>().expect("this invariant has made it");
         let mut closures = self.on.iter().filter(|(named, _)| self.names.covers(named, event.event));
         Objection::catch_panic(|| closures.try_for_each(|(_, step)| step(typed, event, id)))
@@ -143,12 +146,12 @@ impl<S: Serialize + DeserializeOwned + 'static> Fold for Invariant<S> {
         self.at_rest.is_some()
     }
 
-    fn at_rest(&self, state: &mut Value, live: Option<&dyn Live>, id: &str, _: WallTime) -> Result<(), Objection> {
+    fn at_rest(&self, state: &FoldState, live: Option<&dyn Live>, id: &str, _: WallTime) -> Result<(), Objection> {
         let Some(check) = &self.at_rest else { return Ok(()) };
         let typed = live.and_then(|typed| (typed as &dyn Any).downcast_ref::<S>());
         Objection::catch_panic(|| match typed {
             Some(typed) => check(typed, id),
-            None => check(&S::deserialize(&*state)?, id),
+            None => check(&S::deserialize(&*state.json())?, id),
         })
     }
 }

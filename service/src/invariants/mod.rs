@@ -31,6 +31,7 @@ mod invariant;
 mod names;
 mod observed;
 mod outline;
+mod parts;
 mod reading;
 mod rules;
 mod state;
@@ -56,6 +57,7 @@ pub use self::{
     entry::{Cause, Entry, NotJudged, Unsatisfied},
     evaluator::{Evaluator, InMemory, Memory, Notice, happened},
     outline::Outline,
+    parts::{FoldState, Parts},
     reading::{Fields, Reading, SharedVariable},
     rules::{AnsweredRequest, RecordedRequest, RoutePattern, Rule, RuleOutcome, RuleTally, RuleVerdict, Skip, Window},
     state::LiveStates,
@@ -63,7 +65,8 @@ pub use self::{
 };
 #[cfg(feature = "lua")]
 pub(crate) use self::{
-    declaration::{Fold, Form, Logic},
+    declaration::{Fold, Form, ID_BYTES_MAX, IDS_MAX, Logic},
+    parts::Key,
     rules::{Demand, States},
     state::Live,
 };

@@ -1,13 +1,13 @@
 //! A serialisable declaration without its functions. It lets one program show the verdicts that another has reached.
 
-use std::{collections::BTreeSet, sync::Arc, time::Duration};
+use std::{collections::BTreeSet, rc::Rc, sync::Arc, time::Duration};
 
 use dacapo_core::{EventType, WallTime};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::{
-    Declaration, Declarations, Objection, Observed, RoutePattern, Rule, Steps,
+    Declaration, Declarations, FoldState, Objection, Observed, RoutePattern, Rule, Steps,
     declaration::{By, Fold, Logic},
     names::NamedType,
     state::Live,
@@ -82,7 +82,13 @@ impl Fold for FoldStub {
         Value::Null
     }
 
-    fn step(&self, _: &mut Value, _: &mut Option<Box<dyn Live>>, _: &Observed<'_>, _: &str) -> Result<(), Objection> {
+    fn step(
+        &self,
+        _: &mut FoldState,
+        _: &mut Option<Rc<dyn Live>>,
+        _: &Observed<'_>,
+        _: &str,
+    ) -> Result<(), Objection> {
         Err(stub_error())
     }
 
@@ -90,7 +96,7 @@ impl Fold for FoldStub {
         self.demands_rest
     }
 
-    fn at_rest(&self, _: &mut Value, _: Option<&dyn Live>, _: &str, _: WallTime) -> Result<(), Objection> {
+    fn at_rest(&self, _: &FoldState, _: Option<&dyn Live>, _: &str, _: WallTime) -> Result<(), Objection> {
         Err(stub_error())
     }
 }

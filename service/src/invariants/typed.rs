@@ -4,7 +4,12 @@ use std::sync::Arc;
 
 use serde::{Serialize, de::DeserializeOwned};
 
-use super::{Invariant, Objection, Observed, Workflow, declaration::Common, invariant::Step, names::NamedType};
+use super::{
+    Invariant, Objection, Observed, Workflow,
+    declaration::{Common, ids_as_texts},
+    invariant::Step,
+    names::NamedType,
+};
 use crate::typed::{Entities, Events, Folded, Id, TypeName};
 
 impl Observed<'_> {
@@ -150,7 +155,7 @@ impl Common {
     ) {
         self.add_by::<V>(move |observed| {
             let Some((id, event)) = observed.read()? else { return Ok(None) };
-            Ok(Some(by(id, event).into_iter().map(|id| id.to_string()).collect()))
+            Ok(Some(ids_as_texts(by(id, event))))
         });
     }
 

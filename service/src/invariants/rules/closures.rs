@@ -1,6 +1,6 @@
 //! Rules in Rust: how they are declared, and what their closures receive.
 
-use std::{marker::PhantomData, sync::Arc};
+use std::{any::Any, marker::PhantomData, rc::Rc, sync::Arc};
 
 use dacapo_core::{EventType, Key, WallTime};
 use serde::{Serialize, de::DeserializeOwned};
@@ -28,8 +28,18 @@ impl<S: DeserializeOwned> RuleStates<'_, S> {
     /// Returns the state of an id. If the id has no event, the error is an unmet [need](RuleRequest::needs).
     #[track_caller]
     pub fn get(&self, id: impl RuleId) -> RuleResult<S> {
-        let id = if self.states.are_keys() { id.key(Seal) } else { id.text(Seal) };
-        self.read_part(id, |state| Some(state)).map_err(at_caller())
+        self.read_part(self.text_of(&id), |state| Some(state)).map_err(at_caller())
+    }
+}
+
+impl<S: Serialize + DeserializeOwned + 'static> RuleStates<'_, S> {
+    /// Like [`get`](Self::get), for a large state. On a real log it makes no copy, so the rule costs only what it touches.
+    #[track_caller]
+    pub fn get_shared(&self, id: impl RuleId) -> RuleResult<Rc<S>> {
+        let id = self.text_of(&id);
+        let live = self.states.read_live(id, |state| Ok(Rc::new(S::deserialize(&*state.json())?)));
+        let typed: Rc<dyn Any> = live.and_then(|live| live.ok_or_else(|| absent(id))).map_err(at_caller())?;
+        Ok(typed.downcast().expect("this invariant has made it"))
     }
 }
 
@@ -57,13 +67,20 @@ impl<S> RuleStates<'_, S> {
         self.states.time()
     }
 
+    fn text_of<'i>(&self, id: &'i impl RuleId) -> &'i str {
+        if self.states.are_keys() { id.key(Seal) } else { id.text(Seal) }
+    }
+
     /// Decodes the part of an id's state that `part_of` selects. If there is none, the error is an unmet need.
     fn read_part<T: DeserializeOwned>(&self, id: &str, part_of: fn(&Value) -> Option<&Value>) -> RuleResult<T> {
         let mut found = None;
-        self.states.read(id, &mut |state| found = part_of(state).map(T::deserialize))?;
-        let decoded = found.ok_or_else(|| Objection::unmet(None, &format!("{id} does not exist")))?;
-        Ok(decoded?)
+        self.states.read(id, &mut |state| found = part_of(&state.json()).map(T::deserialize))?;
+        Ok(found.ok_or_else(|| absent(id))??)
     }
+}
+
+fn absent(id: &str) -> Objection {
+    Objection::unmet(None, &format!("{id} does not exist"))
 }
 
 impl<S: Serialize + DeserializeOwned + 'static> Invariant<S> {

@@ -50,7 +50,7 @@ pub enum RuleVerdict {
 pub struct Lookup {
     /// The id.
     pub id: String,
-    /// Its state. `None` if it had no event.
+    /// Its state, or the beginning of a large one. `None` if it had no event.
     pub state: Option<Value>,
 }
 
@@ -264,8 +264,8 @@ impl RuleRunner<'_> {
 
     fn new_search<'m>(&'m self, memory: &'m mut dyn Memory, window: Window, time: Option<WallTime>) -> Search<'m> {
         Search {
-            declaration: self.index,
-            are_keys: self.declaration.by.is_none(),
+            index: self.index,
+            declaration: self.declaration,
             window,
             time,
             history: self.history,

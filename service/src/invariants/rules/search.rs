@@ -6,16 +6,19 @@
 use std::{
     cell::{Cell, RefCell},
     collections::BTreeMap,
+    rc::Rc,
 };
 
 use dacapo_core::{Event, EventId, Position, WallTime};
-use serde_json::Value;
 
 use super::{Lookup, RuleResult, Skip};
-use crate::invariants::{Memory, Objection};
+use crate::invariants::{Declaration, FoldState, Memory, Objection, declaration::Logic, state::Live};
 
 /// The most calls of a rule in one search. Six ids with three states each need 729.
 const TRIES_MAX: usize = 1_000;
+
+/// A violation gets this many values of a split state. No report shows more.
+const SHOWN_VALUES_MAX: usize = 2_000;
 
 /// The range of log positions at which the state of an id may be read.
 #[doc(hidden)]
@@ -39,10 +42,15 @@ impl Window {
     }
 }
 
+/// A function that converts a state into the type of its invariant.
+type Decoder = fn(&FoldState) -> RuleResult<Rc<dyn Live>>;
+
 /// What a rule can query.
 pub(crate) trait States {
     /// Passes the state of an id to `take`, unless the id has no event.
-    fn read(&self, id: &str, take: &mut dyn FnMut(&Value)) -> RuleResult;
+    fn read(&self, id: &str, take: &mut dyn FnMut(&FoldState)) -> RuleResult;
+    /// Returns the state of an id in its own type, unless the id has no event. A large state stays live, if the memory allows.
+    fn read_live(&self, id: &str, decode: Decoder) -> RuleResult<Option<Rc<dyn Live>>>;
     /// Declares that the ids which are read from now on may have any earlier state.
     fn may_lag(&self);
     /// Returns the time that the route or handler saw on the clock.
@@ -54,15 +62,24 @@ pub(crate) trait States {
 /// The earlier states and event times that a simulated run keeps for its rules.
 #[derive(Debug, Default)]
 pub(in crate::invariants) struct History {
-    /// By declaration and id: each state, with the position of the event that produced it.
-    states: BTreeMap<(usize, String), Vec<(Position, Value)>>,
+    /// By declaration and id.
+    states: BTreeMap<usize, BTreeMap<String, Versions>>,
     times: BTreeMap<EventId, WallTime>,
 }
 
+/// Each state of an id, with the position of the event that produced it.
+type Versions = Vec<(Position, FoldState)>;
+
 impl History {
-    pub(in crate::invariants) fn record_state(&mut self, slot: (usize, String), position: Position, state: &Value) {
-        let states = self.states.entry(slot).or_default();
-        if states.last().is_none_or(|(_, last)| last != state) {
+    pub(in crate::invariants) fn record_state(
+        &mut self,
+        index: usize,
+        id: &str,
+        position: Position,
+        state: &FoldState,
+    ) {
+        let states = self.states.entry(index).or_default().entry(id.to_owned()).or_default();
+        if states.last().is_none_or(|(_, last)| !state.is_unchanged_from(last)) {
             states.push((position, state.clone()));
         }
     }
@@ -79,8 +96,8 @@ impl History {
 
 /// The calls of one rule for one event or request.
 pub(super) struct Search<'a> {
-    pub(super) declaration: usize,
-    pub(super) are_keys: bool,
+    pub(super) index: usize,
+    pub(super) declaration: &'a Declaration,
     pub(super) window: Window,
     pub(super) time: Option<WallTime>,
     pub(super) history: Option<&'a History>,
@@ -90,15 +107,23 @@ pub(super) struct Search<'a> {
 
 #[derive(Default)]
 pub(super) struct Progress {
-    /// The state chosen for each id, in the order of their first lookups.
-    choices: RefCell<Vec<Choice>>,
+    choices: RefCell<Choices>,
     is_lagging: Cell<bool>,
     /// Set if the rule has asked for something unknown.
     unknown: Cell<Option<Skip>>,
 }
 
+/// The state chosen for each id.
+#[derive(Default)]
+struct Choices {
+    /// In the order of their first lookups.
+    list: Vec<Choice>,
+    /// The index of each id in `list`.
+    indices: BTreeMap<Rc<str>, usize>,
+}
+
 struct Choice {
-    id: String,
+    id: Rc<str>,
     /// How many newer states are skipped, out of the `count` states that fit the window.
     age: usize,
     count: usize,
@@ -117,7 +142,7 @@ impl Search<'_> {
     pub(super) fn run(&self, rule: impl Fn(&dyn States) -> RuleResult) -> Finding {
         let Progress { choices, is_lagging, unknown } = &self.progress;
         let mut result = rule(self);
-        let ids: Vec<String> = choices.borrow().iter().map(|choice| choice.id.clone()).collect();
+        let ids: Vec<String> = choices.borrow().list.iter().map(|choice| String::from(&*choice.id)).collect();
         let has_lagged = is_lagging.get();
         let mut tries = 1;
         while result.is_err() && unknown.get().is_none() && self.choose_next() {
@@ -139,28 +164,65 @@ impl Search<'_> {
 
     /// Advances the choices like an odometer. The ids after the one that changes are chosen again, as the rule may read others.
     fn choose_next(&self) -> bool {
-        let mut choices = self.progress.choices.borrow_mut();
-        while choices.pop_if(|choice| choice.age + 1 == choice.count).is_some() {}
-        choices.last_mut().map(|choice| choice.age += 1).is_some()
+        let Choices { list, indices } = &mut *self.progress.choices.borrow_mut();
+        while let Some(exhausted) = list.pop_if(|choice| choice.age + 1 == choice.count) {
+            indices.remove(&exhausted.id);
+        }
+        list.last_mut().map(|choice| choice.age += 1).is_some()
     }
 
     /// Looks up the newest state of an id. The state is copied only `with_state`, since only a violation needs it.
     fn newest(&self, id: String, with_state: bool) -> Lookup {
         let mut lookup = Lookup { id, state: None };
         if with_state {
-            drop(self.read(&lookup.id, &mut |state| lookup.state = Some(state.clone())));
+            drop(self.read(&lookup.id, &mut |state| lookup.state = Some(state.beginning(&mut { SHOWN_VALUES_MAX }))));
         }
         lookup
     }
 
     /// Returns how many of an id's newest states are skipped in this try. Registers the id if this is its first lookup.
     fn age_of(&self, id: &str, count: usize) -> usize {
-        let mut choices = self.progress.choices.borrow_mut();
-        if let Some(choice) = choices.iter().find(|choice| choice.id == id) {
-            return choice.age;
+        let Choices { list, indices } = &mut *self.progress.choices.borrow_mut();
+        if let Some(index) = indices.get(id) {
+            return list[*index].age;
         }
-        choices.push(Choice { id: id.to_owned(), age: 0, count });
+        let id = Rc::from(id);
+        indices.insert(Rc::clone(&id), list.len());
+        list.push(Choice { id, age: 0, count });
         0
+    }
+
+    /// Passes the JSON of an id's state to `take`, or else returns its live state. Does neither if the id has no event.
+    fn look_up(&self, id: &str, take: &mut dyn FnMut(&FoldState)) -> RuleResult<Option<Rc<dyn Live>>> {
+        let mut memory = self.memory.borrow_mut();
+        let not_judged = memory.find(self.index, id).and_then(|entry| entry.not_judged.as_ref());
+        if not_judged.is_some_and(|why| why.position <= self.window.last) {
+            self.age_of(id, 1);
+            return Err(self.skip(Skip::IdNotJudged));
+        }
+        if let Some(history) = self.history {
+            let states = history.states.get(&self.index).and_then(|all| all.get(id)).map_or(&[][..], Vec::as_slice);
+            let Window { first, last, first_if_lagging } = self.window;
+            let first = if self.progress.is_lagging.get() { first_if_lagging.unwrap_or_default() } else { first };
+            // The number of states that the id has had by each end of the window. Any number between them may be chosen.
+            let [fewest, most] = [first, last].map(|end| states.partition_point(|(at, _)| *at <= end));
+            let known = &states[..most - self.age_of(id, most - fewest + 1)];
+            known.last().into_iter().for_each(|(_, state)| take(state));
+            return Ok(None);
+        }
+        // Without a history there is one choice. The call only registers the lookup.
+        self.age_of(id, 1);
+        if let Some(live) = memory.live_states().and_then(|all| all.0.get(&(self.index, id.to_owned()))) {
+            return Ok(Some(Rc::clone(live)));
+        }
+        if let Some(entry) = memory.find(self.index, id).filter(|entry| entry.position > Position::ZERO) {
+            // A state that has just been loaded is whole.
+            if matches!(&self.declaration.logic, Logic::Fold(fold) if fold.splits_states()) {
+                entry.state.split();
+            }
+            take(&entry.state);
+        }
+        Ok(None)
     }
 
     fn skip(&self, why: Skip) -> Objection {
@@ -170,31 +232,25 @@ impl Search<'_> {
 }
 
 impl States for Search<'_> {
-    fn read(&self, id: &str, take: &mut dyn FnMut(&Value)) -> RuleResult {
-        let (mut memory, slot) = (self.memory.borrow_mut(), (self.declaration, id.to_owned()));
-        let not_judged = memory.find(self.declaration, id).and_then(|entry| entry.not_judged.as_ref());
-        if not_judged.is_some_and(|why| why.position <= self.window.last) {
-            self.age_of(id, 1);
-            return Err(self.skip(Skip::IdNotJudged));
-        }
-        if let Some(history) = self.history {
-            let states = history.states.get(&slot).map_or(&[][..], Vec::as_slice);
-            let Window { first, last, first_if_lagging } = self.window;
-            let first = if self.progress.is_lagging.get() { first_if_lagging.unwrap_or_default() } else { first };
-            // The number of states that the id has had by each end of the window. Any number between them may be chosen.
-            let [fewest, most] = [first, last].map(|end| states.partition_point(|(at, _)| *at <= end));
-            let known = &states[..most - self.age_of(id, most - fewest + 1)];
-            known.last().into_iter().for_each(|(_, state)| take(state));
-            return Ok(());
-        }
-        // Without a history there is one choice. The call only registers the lookup.
-        self.age_of(id, 1);
-        if let Some(live) = memory.live_states().and_then(|all| all.0.get(&slot)) {
-            take(&(**live).to_json()?);
-        } else if let Some(entry) = memory.find(self.declaration, id).filter(|entry| entry.position > Position::ZERO) {
-            take(&entry.state);
+    fn read(&self, id: &str, take: &mut dyn FnMut(&FoldState)) -> RuleResult {
+        if let Some(live) = self.look_up(id, take)? {
+            take(&(*live).to_json()?.into());
         }
         Ok(())
+    }
+
+    fn read_live(&self, id: &str, decode: Decoder) -> RuleResult<Option<Rc<dyn Live>>> {
+        let mut found = None;
+        let live = self.look_up(id, &mut |state| found = Some((decode(state), state.is_large())))?;
+        let Some((decoded, is_large)) = found else { return Ok(live) };
+        let decoded = decoded?;
+        if is_large
+            && self.history.is_none()
+            && let Some(all) = self.memory.borrow_mut().live_states()
+        {
+            all.0.insert((self.index, id.to_owned()), Rc::clone(&decoded));
+        }
+        Ok(Some(decoded))
     }
 
     fn may_lag(&self) {
@@ -206,6 +262,6 @@ impl States for Search<'_> {
     }
 
     fn are_keys(&self) -> bool {
-        self.are_keys
+        self.declaration.by.is_none()
     }
 }

@@ -12,9 +12,9 @@ use std::{
 use mlua::{Lua, Table, Value as LuaValue};
 use serde_json::Value;
 
-use super::{audit::ScriptFacts, words::UsedFields};
+use super::{audit::ScriptFacts, partial::PartialTables, words::UsedFields};
 use crate::{
-    invariants::{Fields, Reading},
+    invariants::{Fields, FoldState, Reading},
     lua::{stack::ValueRef, value},
 };
 
@@ -150,21 +150,29 @@ impl Root {
         Ok(table)
     }
 
-    /// Creates the table of a state. Only its top level is watched.
-    pub(super) fn state(&mut self, lua: &Lua, state: &Value) -> mlua::Result<LuaValue> {
+    /// Creates the table of a state. Only its top level is watched; that of a split state, by `record_touched`.
+    pub(super) fn state(
+        &mut self,
+        lua: &Lua,
+        state: &FoldState,
+        partial: Option<&PartialTables>,
+    ) -> mlua::Result<LuaValue> {
         self.name = "state";
-        let table = value::to_lua(lua, state)?;
-        if let (Value::Object(_), LuaValue::Table(table)) = (state, &table) {
+        if let (FoldState::Split(_), Some(partial)) = (state, partial) {
+            return partial.lazy_table(lua, state);
+        }
+        let state = state.json();
+        let table = value::to_lua(lua, &state)?;
+        if let (Value::Object(_), LuaValue::Table(table)) = (&*state, &table) {
             self.node.watch_absent(lua, &self.facts, table)?;
         }
         Ok(table)
     }
 
-    /// Records the fields that a function has touched at the top level of a large state.
-    pub(super) fn record_touched(&mut self, state: &Value, names: Vec<String>) {
-        self.name = "state";
-        for name in names.into_iter().filter(|name| self.facts.words.has(name)) {
-            if state.get(&name).is_some() {
+    /// Records the fields that a function has touched at the top level of a split state.
+    pub(super) fn record_touched(&mut self, names: Vec<(String, bool)>) {
+        for (name, is_present) in names.into_iter().filter(|(name, _)| self.facts.words.has(name)) {
+            if is_present {
                 self.node.add_present(&self.facts, &name);
             } else {
                 self.node.missed.lock().unwrap_or_else(PoisonError::into_inner).insert(name);
@@ -173,7 +181,6 @@ impl Root {
     }
 
     pub(super) fn record_state(&mut self, state: &Value) {
-        self.name = "state";
         for name in state.as_object().into_iter().flat_map(serde_json::Map::keys) {
             self.node.add_present(&self.facts, name);
         }

@@ -1,10 +1,11 @@
 //! Calls the functions that a script has declared. They share one interpreter, since they keep data only in their states.
 //!
-//! A large state is *lent* to a *partial* table, which gets each field when it is read. A forgotten value is *guarded* in
+//! A large state is *split*, and becomes a *partial* table, which gets each field when it is read. A forgotten value is *guarded* in
 //! the same way, so that a read of it is noticed.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
+    rc::Rc,
     sync::{Arc, Mutex, PoisonError},
 };
 
@@ -23,7 +24,10 @@ use super::{
     words::UsedFields,
 };
 use crate::{
-    invariants::{Declaration, Declarations, Fold, Form, Live, Logic, Objection, Observed, Reading, Rule},
+    invariants::{
+        Declaration, Declarations, Fold, FoldState, Form, ID_BYTES_MAX, IDS_MAX, Live, Logic, Objection, Observed,
+        Reading, Rule,
+    },
     lua::{
         LuaLimits, LuaWorkload, Script,
         calls::fields_of,
@@ -42,7 +46,9 @@ impl LuaWorkload {
     /// Returns the script's `bus:workflow`s, and its `bus:invariant`s with a table. Each result has its own interpreter.
     pub fn declarations(&self) -> Declarations {
         let (script, limits) = (self.script.clone(), self.settings.limits.clone());
-        let shared = Arc::new(Shared { script, limits, facts: self.facts(), loaded: Mutex::default() });
+        let facts = self.facts();
+        let has_partial_tables = partial::is_possible(&facts.words);
+        let shared = Arc::new(Shared { script, limits, facts, has_partial_tables, loaded: Mutex::default() });
         let (for_form, formed) = (Arc::clone(&shared), self.vm.registered.forms.keys().cloned().collect());
         let form: Form = Arc::new(move |event, data| {
             for_form.with(|interpreter| {
@@ -106,6 +112,7 @@ struct Shared {
     script: Script,
     limits: LuaLimits,
     facts: Arc<ScriptFacts>,
+    has_partial_tables: bool,
     loaded: Mutex<Option<Interpreter>>,
 }
 
@@ -118,7 +125,7 @@ impl Shared {
         let vm =
             Vm::load_as_judge(&self.script, &self.limits).map_err(|error| Objection::mistake(error.to_string()))?;
         let variables = self.facts.watch_variables(DECLARED, &vm);
-        let partial = partial::is_possible(&self.facts.words).then(|| PartialTables::install(vm.lua())).transpose();
+        let partial = self.has_partial_tables.then(|| PartialTables::install(vm.lua())).transpose();
         let partial = partial.map_err(|error| Objection::mistake(message_of(&error)))?;
         let wanted = WantedFields { facts: Arc::clone(&self.facts), known: BTreeMap::new() };
         let fields = FieldWatch::new(Arc::clone(&self.facts));
@@ -151,19 +158,23 @@ impl Fold for ScriptFold {
 
     fn step(
         &self,
-        state: &mut Value,
-        _: &mut Option<Box<dyn Live>>,
+        state: &mut FoldState,
+        _: &mut Option<Rc<dyn Live>>,
         event: &Observed<'_>,
         id: &str,
     ) -> Result<(), Objection> {
         self.shared.with(|interpreter| interpreter.step(self.index, state, event, id))
     }
 
+    fn splits_states(&self) -> bool {
+        self.shared.has_partial_tables
+    }
+
     fn has_at_rest(&self) -> bool {
         self.has_at_rest
     }
 
-    fn at_rest(&self, state: &mut Value, _: Option<&dyn Live>, id: &str, time: WallTime) -> Result<(), Objection> {
+    fn at_rest(&self, state: &FoldState, _: Option<&dyn Live>, id: &str, time: WallTime) -> Result<(), Objection> {
         self.shared.with(|interpreter| interpreter.at_rest(self.index, state, id, time))
     }
 }
@@ -191,14 +202,6 @@ impl WantedFields {
         let find = || words.event_fields_in(function, &stack::parameter(lua, function, parameter)?);
         self.known.entry((function.to_pointer() as usize, parameter)).or_insert_with(find).as_ref()
     }
-}
-
-/// The state of an id during one call, as JSON and as a Lua table.
-struct StateTable<'a> {
-    state: &'a mut Value,
-    table: LuaValue,
-    /// The partial tables that hold the state during the call, if it is large.
-    lent_to: Option<&'a PartialTables>,
 }
 
 impl Interpreter {
@@ -265,84 +268,70 @@ impl Interpreter {
         ids.ok_or_else(|| mistake(by, "`by` must return a text, a number, a list of those, or nil".to_owned()))
     }
 
-    fn step(&mut self, index: usize, state: &mut Value, event: &Observed<'_>, id: &str) -> Result<(), Objection> {
+    fn step(&mut self, index: usize, state: &mut FoldState, event: &Observed<'_>, id: &str) -> Result<(), Objection> {
         let Self { vm, fields, partial, wanted, .. } = self;
         let declared = &vm.registered.declared[index];
         let (handler, takes_event) = &declared.functions().expect("it is a fold").on[&event.event_type];
-        let mut state = StateTable { state, table: LuaValue::Nil, lent_to: None };
+        if partial.is_some() {
+            state.split();
+        }
+        let (is_lazy, mut table) = (matches!(state, FoldState::Split(_)), LuaValue::Nil);
         let returned = call(vm, handler, event.happened, |lua| {
-            state.build(lua, fields.root(&declared.name, STATE), partial.as_ref())?;
+            table = fields.root(&declared.name, STATE).state(lua, state, partial.as_ref())?;
             if !takes_event {
-                return (&state.table).into_lua_multi(lua);
+                return (&table).into_lua_multi(lua);
             }
             let root = fields.root(&declared.name, &handler.line);
             let event = table_of(lua, root, partial.as_ref(), event, event.parsed(), wanted.get(lua, handler, 2))?;
-            (&state.table, event, id).into_lua_multi(lua)
+            (&table, event, id).into_lua_multi(lua)
         });
-        let has_lent = state.lent_to.is_some();
-        let mut verdict = returned.and_then(|returned| verdict_of(handler, returned, Some(&state.table)));
-        if verdict.as_ref().is_err_and(|objection| objection.is_mistake) {
-            state.drop_changes();
-        } else if let Err(error) = state.keep_changes(vm.lua(), fields.root(&declared.name, STATE)) {
+        let mut verdict = returned.and_then(|returned| verdict_of(handler, returned, Some(&table)));
+        if !verdict.as_ref().is_err_and(|objection| objection.is_mistake)
+            && let Err(error) =
+                keep_changes(vm.lua(), fields.root(&declared.name, STATE), partial.as_ref(), &table, state)
+        {
             verdict = Err(mistake(handler, format!("the state must be JSON, but {}", message_of(&error))));
         }
-        end_call(partial.as_ref(), event, has_lent);
+        end_call(partial.as_ref(), event, is_lazy);
         verdict
     }
 
-    fn at_rest(&mut self, index: usize, state: &mut Value, id: &str, time: WallTime) -> Result<(), Objection> {
+    fn at_rest(&mut self, index: usize, state: &FoldState, id: &str, time: WallTime) -> Result<(), Objection> {
         let Self { vm, fields, partial, .. } = self;
         let declared = &vm.registered.declared[index];
         let Some(handler) = declared.functions().and_then(|it| it.at_rest.as_ref()) else { return Ok(()) };
-        let mut state = StateTable { state, table: LuaValue::Nil, lent_to: None };
         let returned = call(vm, handler, time, |lua| {
-            state.build(lua, fields.root(&declared.name, STATE), partial.as_ref())?;
-            (&state.table, id).into_lua_multi(lua)
+            (fields.root(&declared.name, STATE).state(lua, state, partial.as_ref())?, id).into_lua_multi(lua)
         });
-        if let Some(partial) = state.lent_to {
-            state.drop_changes();
+        if let (FoldState::Split(_), Some(partial)) = (state, partial) {
             partial.end();
         }
         verdict_of(handler, returned?, None)
     }
 }
 
-impl<'a> StateTable<'a> {
-    fn build(&mut self, lua: &Lua, watch: &mut Root, partial: Option<&'a PartialTables>) -> mlua::Result<()> {
-        self.lent_to = partial.filter(|_| partial::is_large(self.state));
-        self.table = match self.lent_to {
-            Some(partial) => partial.lend(lua, self.state)?,
-            None => watch.state(lua, self.state)?,
-        };
-        Ok(())
+/// Stores what a function has made of a state's table. If that cannot be converted to JSON, the state stays as it was.
+fn keep_changes(
+    lua: &Lua,
+    watch: &mut Root,
+    partial: Option<&PartialTables>,
+    table: &LuaValue,
+    state: &mut FoldState,
+) -> mlua::Result<()> {
+    if let (FoldState::Split(_), Some(partial)) = (&*state, partial)
+        && let Some(names) = partial.touched_names()
+    {
+        *state = partial.changed_state(lua, table, state)?;
+        watch.record_touched(names);
+    } else {
+        let json = value::of_lua(lua, table)?;
+        watch.record_state(&json);
+        state.assign(json);
     }
-
-    fn drop_changes(self) {
-        if let Some(partial) = self.lent_to {
-            *self.state = partial.take_state(Vec::new());
-        }
+    if partial.is_some() {
+        state.split();
     }
-
-    /// Stores the function's changes. If the table cannot be converted to JSON, the state stays as it was.
-    fn keep_changes(self, lua: &Lua, watch: &mut Root) -> mlua::Result<()> {
-        let Some(partial) = self.lent_to else {
-            *self.state = value::of_lua(lua, &self.table)?;
-            watch.record_state(self.state);
-            return Ok(());
-        };
-        match partial.changes(lua, &self.table) {
-            Ok(changes) => *self.state = partial.take_state(changes),
-            Err(error) => {
-                self.drop_changes();
-                return Err(error);
-            }
-        }
-        match partial.touched_names() {
-            Some(names) => watch.record_touched(self.state, names),
-            None => watch.record_state(self.state),
-        }
-        Ok(())
-    }
+    Ok(())
 }
 
 /// Creates the watched table of an event.
@@ -385,8 +374,8 @@ fn guard_forgotten(
 }
 
 /// Ends a call that has used partial tables, and records the forgotten values that it has read.
-pub(super) fn end_call(partial: Option<&PartialTables>, event: &Observed<'_>, has_lent_state: bool) {
-    let partial = partial.filter(|_| has_lent_state || !event.forgotten.is_empty());
+pub(super) fn end_call(partial: Option<&PartialTables>, event: &Observed<'_>, has_lazy_state: bool) {
+    let partial = partial.filter(|_| has_lazy_state || !event.forgotten.is_empty());
     for index in partial.map_or_default(PartialTables::end) {
         event.record_read(index);
     }
@@ -435,13 +424,18 @@ pub(super) fn mistake(handler: &Handler, message: String) -> Objection {
 }
 
 /// A list may have holes, as `{ data.from, data.to }` has for an event without `from`.
+/// One id beyond the limit is enough for the evaluator to refuse them.
 fn ids_in(list: &mlua::Table) -> Option<Vec<String>> {
-    list.pairs::<i64, LuaValue>().map(|pair| id_of(&pair.ok()?.1)).collect()
+    list.pairs::<i64, LuaValue>().take(IDS_MAX + 1).map(|pair| id_of(&pair.ok()?.1)).collect()
 }
 
+/// Of a text that is too long for an id, only so much is copied that it is still too long.
 pub(super) fn id_of(value: &LuaValue) -> Option<String> {
     match value {
-        LuaValue::String(text) => Some(text.to_string_lossy()),
+        LuaValue::String(text) => {
+            let bytes = text.as_bytes();
+            Some(String::from_utf8_lossy(&bytes[..bytes.len().min(ID_BYTES_MAX + 1)]).into_owned())
+        }
         LuaValue::Integer(number) => Some(number.to_string()),
         LuaValue::Number(number) => Some(number.to_string()),
         _ => None,

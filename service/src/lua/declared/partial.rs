@@ -1,6 +1,7 @@
 //! *Partial* tables lack fields until a function reads them. A function cannot tell them from complete ones.
 //!
-//! * A large table of a state is *lazy*: a field is converted when it is read, and only such fields are converted back.
+//! * The table of a split state is *lazy*: a field is converted when it is read, and only such fields are converted back.
+//!   It has its own copy of the state's parts, so nothing that a function does to it changes the state by itself.
 //! * A table with a forgotten value is *guarded*: the value is left out, so that a read of it is noticed.
 //! * Whatever uses a whole table, such as `pairs` or `json.encode`, *completes* it first. For a guarded one, that is a read.
 //! * A script that bypasses metatables gets no such table; see [`is_possible`].
@@ -14,36 +15,25 @@ use mlua::{Function, IntoLua, Lua, Table, Value as LuaValue};
 use serde_json::Value;
 
 use super::words::Words;
-use crate::{invariants::forgotten::ANY_ABSENT, lua::value};
+use crate::{
+    invariants::{FoldState, Key, Parts, forgotten::ANY_ABSENT},
+    lua::value::{self, Converter},
+};
 
-/// A table with more values than this, at any depth, is lazy.
-const WHOLE_VALUES_MAX: usize = 64;
-/// Tables below this depth are converted whole.
-const DEPTH_MAX: usize = 6;
+/// The most lazy tables of one call; further ones are converted whole. `mlua` has room for a million references.
+const LAZY_TABLES_MAX: usize = 250_000;
 /// Converting single fields costs more. So a table is completed after `SINGLE_FIELDS_MIN` of them, plus 1/16 of its fields.
 const SINGLE_FIELDS_MIN: usize = 32;
 const FIELDS_PER_SINGLE: usize = 16;
 
 /// The function in the metatable that gives the prelude's `next` its first key. Scripts use that to test for an empty table.
 const FIRST: &str = "__first";
+/// The function in the metatable by which the prelude's `table.insert` and `table.remove` move all items of a list by one.
+const SHIFT: &str = "__shift";
 
 /// Whether all that the script does with a table goes through its metatable.
 pub(super) fn is_possible(words: &Words) -> bool {
     !["rawget", "rawset", "rawlen", "getmetatable", "setmetatable"].iter().any(|word| words.has(word))
-}
-
-pub(super) fn is_large(state: &Value) -> bool {
-    fn fits(value: &Value, room: &mut usize) -> bool {
-        let Some(left) = room.checked_sub(1) else { return false };
-        *room = left;
-        match value {
-            Value::Array(items) => items.iter().all(|item| fits(item, room)),
-            Value::Object(fields) => fields.values().all(|field| fits(field, room)),
-            _ => true,
-        }
-    }
-    let mut room = WHOLE_VALUES_MAX;
-    !fits(state, &mut room)
 }
 
 /// The partial tables of the running call.
@@ -53,8 +43,6 @@ pub(super) struct PartialTables(Arc<Mutex<Tables>>);
 /// Each table is identified by its address.
 #[derive(Default)]
 struct Tables {
-    /// The state as it was before the call.
-    state: Value,
     lazy: BTreeMap<usize, Lazy>,
     guarded: BTreeMap<usize, GuardedTable>,
     /// The indexes of the forgotten values that were read.
@@ -63,10 +51,15 @@ struct Tables {
 
 struct Lazy {
     table: Table,
-    /// The table's path in the state.
-    path: Vec<Key>,
+    parts: Parts,
+    /// The table that it was read from. `None` for the table of a state.
+    parent: Option<Table>,
     /// The keys that were read or written. For those, the Lua table is authoritative.
     touched: BTreeSet<Key>,
+    /// The length of a list when it was last asked for.
+    length: usize,
+    /// Whether its parts have gone into the new state.
+    is_stored: bool,
 }
 
 struct GuardedTable {
@@ -75,22 +68,6 @@ struct GuardedTable {
     fields: Vec<(String, usize)>,
     /// The `__index` function of its previous metatable, which is called for an absent field.
     on_absent: Option<Function>,
-}
-
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
-enum Key {
-    /// A list index, counted from 1.
-    Index(usize),
-    Name(String),
-}
-
-/// What a call has done at one path of a state.
-pub(super) struct Change(Vec<Key>, Edit);
-
-enum Edit {
-    Set(Value),
-    Remove,
-    Resize(usize),
 }
 
 impl PartialTables {
@@ -111,16 +88,17 @@ impl PartialTables {
         let own = tables.clone();
         metatable.raw_set(FIRST, lua.create_function(move |_, table: Table| own.lock().first_key(&table))?)?;
         let own = tables.clone();
+        let shift = move |lua: &Lua, (table, by): (Table, isize)| own.lock().shift(lua, &table, by);
+        metatable.raw_set(SHIFT, lua.create_function(shift)?)?;
+        let own = tables.clone();
         let complete = move |lua: &Lua, table: LuaValue| own.lock().complete(lua, table.to_pointer() as usize);
         metatable.raw_set(value::COMPLETE, lua.create_function(complete)?)?;
         Ok(tables)
     }
 
-    /// Creates the table of a large state, and holds the state until [`take_state`](Self::take_state).
-    pub(super) fn lend(&self, lua: &Lua, state: &mut Value) -> mlua::Result<LuaValue> {
-        let mut tables = self.lock();
-        tables.state = state.take();
-        tables.create(lua, Vec::new())
+    /// Creates the table of a split state. It is valid until [`end`](Self::end).
+    pub(super) fn lazy_table(&self, lua: &Lua, state: &FoldState) -> mlua::Result<LuaValue> {
+        self.lock().create(lua, state, None)
     }
 
     /// Removes the value at a path from the table of an event, so that a read of it is recorded under `index`.
@@ -142,36 +120,30 @@ impl PartialTables {
         Ok(())
     }
 
-    /// Returns the changes that the call has made to the lent state. `table` is that state's table.
-    pub(super) fn changes(&self, lua: &Lua, table: &LuaValue) -> mlua::Result<Vec<Change>> {
-        let mut changes = Vec::new();
-        if self.collect(lua, table, Vec::new(), &mut changes).is_ok() {
-            return Ok(changes);
-        }
+    /// Returns what the call has made of a state. `table` is that state's table.
+    pub(super) fn changed_state(&self, lua: &Lua, table: &LuaValue, state: &FoldState) -> mlua::Result<FoldState> {
+        let changed = self.changed_field(&Converter::new(lua), table, None, Some(state), 0);
         // Only converting the whole state reports the path of an error.
-        Ok(vec![Change(Vec::new(), Edit::Set(value::of_lua(lua, table)?))])
+        changed.or_else(|_| value::of_lua(lua, table).map(FoldState::from))
     }
 
-    /// Returns the top-level fields of the lent state that the call has touched. `None` if its table was completed.
-    pub(super) fn touched_names(&self) -> Option<Vec<String>> {
-        let tables = self.lock();
-        let top = tables.lazy.values().find(|lazy| lazy.path.is_empty())?;
-        let name = |key: &Key| if let Key::Name(name) = key { Some(name.clone()) } else { None };
-        Some(top.touched.iter().filter_map(name).collect())
-    }
-
-    /// Gives the lent state back, with these changes.
-    pub(super) fn take_state(&self, changes: Vec<Change>) -> Value {
-        let mut state = self.lock().state.take();
-        for change in changes {
-            change.apply_to(&mut state);
+    /// Returns the top-level fields of states that the call has touched, and whether each is there. `None` if no state is lazy.
+    pub(super) fn touched_names(&self) -> Option<Vec<(String, bool)>> {
+        let mut names: Option<Vec<_>> = None;
+        for Lazy { table, touched, .. } in self.lock().lazy.values().filter(|lazy| lazy.parent.is_none()) {
+            let names = names.get_or_insert_default();
+            for key in touched {
+                if let Key::Name(name) = key {
+                    names.push((name.clone(), has(table, key).unwrap_or_default()));
+                }
+            }
         }
-        state
+        names
     }
 
     /// Ends the call. Returns the indexes of the forgotten values that it has read.
     pub(super) fn end(&self) -> Vec<usize> {
-        let Tables { lazy, guarded, read, .. } = std::mem::take(&mut *self.lock());
+        let Tables { lazy, guarded, read } = std::mem::take(&mut *self.lock());
         for table in lazy.into_values().map(|it| it.table).chain(guarded.into_values().map(|it| it.table)) {
             // Only a read-only table refuses that.
             drop(table.set_metatable(None));
@@ -179,23 +151,31 @@ impl PartialTables {
         read
     }
 
+    /// Converts a field of `parent`, which was `former` before the call.
     /// The lock is not held while a value is converted, since that may complete tables.
-    fn collect(&self, lua: &Lua, value: &LuaValue, path: Vec<Key>, changes: &mut Vec<Change>) -> mlua::Result<()> {
-        let touched = value.as_table().map(|table| self.lock().touched_in_place(table, &path)).transpose()?;
-        let Some(TouchedFields { fields, length }) = touched.flatten() else {
-            changes.push(Change(path, Edit::Set(value::of_lua(lua, value)?)));
-            return Ok(());
+    fn changed_field(
+        &self,
+        converter: &Converter<'_>,
+        value: &LuaValue,
+        parent: Option<&Table>,
+        former: Option<&FoldState>,
+        depth: usize,
+    ) -> mlua::Result<FoldState> {
+        let touched = value.as_table().map(|table| self.lock().touched_in_place(table, parent)).transpose()?;
+        let Some(TouchedFields { mut parts, fields }) = touched.flatten() else {
+            let mut changed = former.cloned().unwrap_or_default();
+            changed.assign(converter.convert(value, depth)?);
+            return Ok(changed);
         };
-        changes.extend(length.map(|length| Change(path.clone(), Edit::Resize(length))));
         for (key, field) in fields {
-            let below = [&path[..], &[key]].concat();
             if field.is_nil() {
-                changes.push(Change(below, Edit::Remove));
+                parts.remove(&key);
             } else {
-                self.collect(lua, &field, below, changes)?;
+                let changed = self.changed_field(converter, &field, value.as_table(), parts.get(&key), depth + 1)?;
+                parts.set(key, changed);
             }
         }
-        Ok(())
+        Ok(FoldState::Split(parts))
     }
 
     fn lock(&self) -> MutexGuard<'_, Tables> {
@@ -203,22 +183,24 @@ impl PartialTables {
     }
 }
 
-/// The touched fields of a lazy table, and its length if it is a list.
+/// The parts of a lazy table, and its touched fields. Those that are nil are gone.
 struct TouchedFields {
+    parts: Parts,
     fields: Vec<(Key, LuaValue)>,
-    length: Option<usize>,
 }
 
 impl Tables {
-    /// Creates the Lua value at a path of the state.
-    fn create(&mut self, lua: &Lua, path: Vec<Key>) -> mlua::Result<LuaValue> {
-        let stored = get_at(&self.state, &path);
-        if path.len() > DEPTH_MAX || !is_large(stored) {
-            return value::to_lua(lua, stored);
-        }
+    /// Creates the Lua value of a state, or of a field of `parent`.
+    fn create(&mut self, lua: &Lua, stored: &FoldState, parent: Option<&Table>) -> mlua::Result<LuaValue> {
+        let parts = match stored {
+            FoldState::Split(parts) if self.lazy.len() < LAZY_TABLES_MAX => parts.clone(),
+            _ => return value::to_lua(lua, &stored.json()),
+        };
         let table = lua.create_table()?;
         table.set_metatable(Some(value::metatable_of_partial(lua)))?;
-        self.lazy.insert(address(&table), Lazy { table: table.clone(), path, touched: BTreeSet::new() });
+        let (length, parent) = (if parts.is_list() { parts.len() } else { 0 }, parent.cloned());
+        let lazy = Lazy { table: table.clone(), parts, parent, touched: BTreeSet::new(), length, is_stored: false };
+        self.lazy.insert(address(&table), lazy);
         Ok(LuaValue::Table(table))
     }
 
@@ -232,24 +214,24 @@ impl Tables {
                 (None, Some(on_absent)) => on_absent.call::<()>((table, key))?,
                 (None, None) => {}
             }
-        } else if let Some(path) = self.touch(lua, table, key)? {
-            table.raw_set(key, self.create(lua, path)?)?;
+        } else if let Some((parts, touched)) = self.touch(lua, table, key)?
+            && let Some(stored) = parts.get(&touched)
+        {
+            table.raw_set(key, self.create(lua, stored, Some(table))?)?;
         }
         table.raw_get(key)
     }
 
-    /// Marks a key of a lazy table as touched, or completes the table. Returns the path of the field if the key is new.
-    fn touch(&mut self, lua: &Lua, table: &Table, key: &LuaValue) -> mlua::Result<Option<Vec<Key>>> {
-        let Some(lazy) = self.lazy.get_mut(&address(table)) else { return Ok(None) };
-        let (key, size) = match (get_at(&self.state, &lazy.path), key) {
-            (Value::Object(fields), LuaValue::String(name)) => {
-                (name.to_str().ok().map(|name| Key::Name(name.to_owned())), fields.len())
-            }
-            (Value::Array(items), LuaValue::Integer(index @ 1..)) => (Some(Key::Index(*index as usize)), items.len()),
-            _ => (None, 0),
+    /// Marks a key of a lazy table as touched, or completes the table. If the key is new, returns it with the table's parts.
+    fn touch(&mut self, lua: &Lua, table: &Table, key: &LuaValue) -> mlua::Result<Option<(Parts, Key)>> {
+        let Some(Lazy { parts, touched, .. }) = self.lazy.get_mut(&address(table)) else { return Ok(None) };
+        let key = match key {
+            LuaValue::String(name) if !parts.is_list() => name.to_str().ok().map(|name| Key::Name(name.to_owned())),
+            LuaValue::Integer(index @ 1..) if parts.is_list() => Some(Key::Index(*index as usize)),
+            _ => None,
         };
-        match key.filter(|_| lazy.touched.len() < SINGLE_FIELDS_MIN + size / FIELDS_PER_SINGLE) {
-            Some(key) => Ok(lazy.touched.insert(key.clone()).then(|| [&lazy.path[..], &[key]].concat())),
+        match key.filter(|_| touched.len() < SINGLE_FIELDS_MIN + parts.len() / FIELDS_PER_SINGLE) {
+            Some(key) => Ok(touched.insert(key.clone()).then(|| (parts.clone(), key))),
             None => self.complete(lua, address(table)).map(|()| None),
         }
     }
@@ -257,17 +239,11 @@ impl Tables {
     /// Returns the first key of a lazy table, if it can be found quickly.
     fn first_key(&self, table: &Table) -> mlua::Result<Option<Key>> {
         let lazy = self.lazy.get(&address(table)).filter(|lazy| lazy.touched.len() < SINGLE_FIELDS_MIN);
-        let Some(Lazy { path, touched, .. }) = lazy else { return Ok(None) };
-        let is_untouched = |(key, field): &(Key, &Value)| !field.is_null() && !touched.contains(key);
-        let stored = match get_at(&self.state, path) {
-            Value::Object(fields) => fields.iter().map(|(name, it)| (Key::Name(name.clone()), it)).find(is_untouched),
-            Value::Array(items) => (1..).map(Key::Index).zip(items).find(is_untouched),
-            _ => None,
-        };
-        let stored = stored.map(|(key, _)| key);
+        let Some(Lazy { parts, touched, .. }) = lazy else { return Ok(None) };
+        let stored = parts.keys().find(|key| !touched.contains(key));
         // A touched key that comes earlier wins, if it still has a value.
         for key in touched.iter().take_while(|key| stored.as_ref().is_none_or(|stored| *key < stored)) {
-            if !table.raw_get::<LuaValue>(key)?.is_nil() {
+            if has(table, key)? {
                 return Ok(Some(key.clone()));
             }
         }
@@ -276,28 +252,45 @@ impl Tables {
 
     /// Implements `#`. The result is never the index of a null, so a list that ends with one is completed and left to Lua.
     fn border(&mut self, lua: &Lua, table: &Table) -> mlua::Result<usize> {
-        let length = self.length(table)?;
-        let is_null = |lazy: &Lazy| {
-            !lazy.touched.contains(&Key::Index(length)) && get_at(&self.state, &lazy.path)[length - 1].is_null()
-        };
-        if length == 0 || !self.lazy.get(&address(table)).is_some_and(is_null) {
+        let Some(lazy) = self.lazy.get_mut(&address(table)) else { return Ok(table.raw_len()) };
+        let length = lazy.measure()?;
+        let last = Key::Index(length);
+        if lazy.touched.contains(&last) || !lazy.parts.get(&last).is_some_and(FoldState::is_null) {
             return Ok(length);
         }
         self.complete(lua, address(table)).map(|()| table.raw_len())
     }
 
-    /// The stored length of a lazy list, with the items that the call has appended or removed at its end.
-    fn length(&self, table: &Table) -> mlua::Result<usize> {
-        let Some(Lazy { path, touched, .. }) = self.lazy.get(&address(table)) else { return Ok(table.raw_len()) };
-        let mut length = get_at(&self.state, path).as_array().map_or(0, Vec::len);
-        let has = |index: usize| table.raw_get(index).map(|item: LuaValue| !item.is_nil());
-        while has(length + 1)? {
-            length += 1;
+    /// Moves all items of a lazy list by 1, which leaves the first place to be set, or by -1, which drops the first item.
+    /// Returns false if Lua has to do that.
+    fn shift(&mut self, lua: &Lua, table: &Table, by: isize) -> mlua::Result<bool> {
+        let length = self.border(lua, table)?;
+        let lazy = self.lazy.get_mut(&address(table)).filter(|lazy| length > 0 && lazy.parts.len() > 0);
+        let Some(lazy) = lazy else { return Ok(false) };
+        let mut items = Vec::new();
+        for key in &lazy.touched {
+            match (key, table.raw_get::<LuaValue>(key)?) {
+                (Key::Index(index), item) if *index <= length || item.is_nil() => items.push((*index, item)),
+                // An item beyond a hole stays where it is.
+                _ => return Ok(false),
+            }
         }
-        while touched.contains(&Key::Index(length)) && !has(length)? {
-            length -= 1;
+        for key in std::mem::take(&mut lazy.touched) {
+            table.raw_set(key, LuaValue::Nil)?;
         }
-        Ok(length)
+        for (index, item) in items {
+            if let moved @ 1.. = index.saturating_add_signed(by) {
+                lazy.touched.insert(Key::Index(moved));
+                table.raw_set(moved, item)?;
+            }
+        }
+        lazy.length = length.saturating_add_signed(by);
+        if by < 0 {
+            lazy.parts.remove_first();
+        } else {
+            lazy.parts.insert_first(Value::Bool(false).into());
+        }
+        Ok(true)
     }
 
     fn complete(&mut self, lua: &Lua, address: usize) -> mlua::Result<()> {
@@ -305,8 +298,8 @@ impl Tables {
             self.read.extend(fields.into_iter().map(|(_, index)| index));
             return table.set_metatable(None);
         }
-        let Some(Lazy { table, path, touched }) = self.lazy.remove(&address) else { return Ok(()) };
-        let LuaValue::Table(whole) = value::to_lua(lua, get_at(&self.state, &path))? else { return Ok(()) };
+        let Some(Lazy { table, parts, touched, .. }) = self.lazy.remove(&address) else { return Ok(()) };
+        let LuaValue::Table(whole) = value::to_lua(lua, &FoldState::Split(parts).json())? else { return Ok(()) };
         for key in &touched {
             whole.raw_set(key, LuaValue::Nil)?;
         }
@@ -314,40 +307,36 @@ impl Tables {
         table.set_metatable(whole.metatable())
     }
 
-    /// Returns `None` unless the table is lazy, has this path, and is still an object or a list without holes.
-    fn touched_in_place(&self, table: &Table, path: &[Key]) -> mlua::Result<Option<TouchedFields>> {
-        let Some(lazy) = self.lazy.get(&address(table)).filter(|lazy| lazy.path == path) else { return Ok(None) };
-        let length = get_at(&self.state, path).is_array().then(|| self.length(table)).transpose()?;
+    /// Returns `None` unless the table is lazy, is still in its parent, and is still an object or a list without holes.
+    /// A second reference to it gets `None` too, so that every copy counts towards the limit of memory.
+    fn touched_in_place(&mut self, table: &Table, parent: Option<&Table>) -> mlua::Result<Option<TouchedFields>> {
+        let lazy = self.lazy.get_mut(&address(table)).filter(|lazy| lazy.parent.as_ref() == parent && !lazy.is_stored);
+        let Some(lazy) = lazy else { return Ok(None) };
+        lazy.is_stored = true;
+        let length = lazy.measure()?;
         let mut fields = Vec::new();
         for key in &lazy.touched {
             let field: LuaValue = table.raw_get(key)?;
-            match (key, length) {
-                // A nil within the list, or an item beyond its end, makes a hole.
-                (Key::Index(index), Some(length)) if (*index <= length) == field.is_nil() => return Ok(None),
-                // An item that was removed at the end is covered by the new length.
-                (Key::Index(_), _) if field.is_nil() => {}
-                _ => fields.push((key.clone(), field)),
+            // A nil within the list, or an item beyond its end, makes a hole.
+            if matches!(key, Key::Index(index) if (*index <= length) == field.is_nil()) {
+                return Ok(None);
             }
+            fields.push((key.clone(), field));
         }
-        Ok(Some(TouchedFields { fields, length }))
+        Ok(Some(TouchedFields { parts: lazy.parts.clone(), fields }))
     }
 }
 
-impl Change {
-    /// The changes above this one are applied first, so its parent exists.
-    fn apply_to(self, state: &mut Value) {
-        let Self(mut path, edit) = self;
-        let removed = if matches!(edit, Edit::Remove) { path.pop() } else { None };
-        let target = path.iter().fold(state, |value, key| match key {
-            Key::Index(index) => &mut value[index - 1],
-            Key::Name(name) => &mut value[name],
-        });
-        match (edit, target, removed) {
-            (Edit::Set(value), target, _) => *target = value,
-            (Edit::Resize(length), Value::Array(items), _) => items.resize(length, Value::Null),
-            (Edit::Remove, Value::Object(fields), Some(Key::Name(name))) => drop(fields.remove(&name)),
-            _ => debug_assert!(false, "only a list is resized, and only an object loses a field"),
+impl Lazy {
+    /// Returns the length of a list, with the items that the call has appended or removed at its end.
+    fn measure(&mut self) -> mlua::Result<usize> {
+        while has(&self.table, &Key::Index(self.length + 1))? {
+            self.length += 1;
         }
+        while self.touched.contains(&Key::Index(self.length)) && !has(&self.table, &Key::Index(self.length))? {
+            self.length -= 1;
+        }
+        Ok(self.length)
     }
 }
 
@@ -366,12 +355,9 @@ impl IntoLua for Key {
     }
 }
 
-/// The value at a path; null if there is none.
-fn get_at<'a>(state: &'a Value, path: &[Key]) -> &'a Value {
-    path.iter().fold(state, |value, key| match key {
-        Key::Index(index) => &value[index - 1],
-        Key::Name(name) => &value[name],
-    })
+/// Whether the Lua table itself has a value under this key.
+fn has(table: &Table, key: &Key) -> mlua::Result<bool> {
+    table.raw_get(key).map(|field: LuaValue| !field.is_nil())
 }
 
 fn address(table: &Table) -> usize {

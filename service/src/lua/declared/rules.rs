@@ -2,18 +2,19 @@
 //!
 //! The methods of both tables live for one call. A method that ends the rule stores its objection, and raises an error.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 
 use dacapo_core::WallTime;
 use mlua::{Error, IntoLuaMulti as _, Lua, MultiValue, Scope, Table, Value as LuaValue};
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::{
     fields::FieldWatch,
     interpreter::{Interpreter, STATE, call, end_call, id_of, mistake, table_of, verdict_of},
+    partial::PartialTables,
 };
 use crate::{
-    invariants::{Demand, Objection, Observed, RuleRequest, RuleResult, States},
+    invariants::{Demand, FoldState, Objection, Observed, RuleRequest, RuleResult, States},
     lua::{
         calls::fields_of,
         registered::Handler,
@@ -33,6 +34,8 @@ struct RuleCall<'a> {
     handler: &'a Handler,
     states: &'a dyn States,
     fields: RefCell<&'a mut FieldWatch>,
+    partial: Option<&'a PartialTables>,
+    has_lazy_state: Cell<bool>,
     /// The objection of the last method that has failed.
     raised: RefCell<Option<Objection>>,
 }
@@ -45,19 +48,20 @@ impl Interpreter {
         states: &dyn States,
         event: &Observed<'_>,
     ) -> RuleResult {
-        let (rule, partial) = (RuleCall::new(&self.vm, &mut self.fields, which, states), self.partial.as_ref());
-        let returned = self.vm.lua().scope(|scope| {
+        let rule = RuleCall::new(self, which, states);
+        let returned = rule.vm.lua().scope(|scope| {
             Ok(call(rule.vm, rule.handler, event.happened, |lua| {
                 let mut fields = rule.fields.borrow_mut();
                 let root = fields.root(rule.invariant, &rule.handler.line);
-                let table = table_of(lua, root, partial, event, event.parsed(), None)?;
+                let table = table_of(lua, root, rule.partial, event, event.parsed(), None)?;
                 if let LuaValue::Table(table) = &table {
                     rule.add_time(lua, scope, table, || states.time())?;
                 }
                 (rule.states_table(lua, scope)?, table).into_lua_multi(lua)
             }))
         });
-        end_call(partial, event, false);
+        rule.record_touched();
+        end_call(rule.partial, event, rule.has_lazy_state.get());
         rule.verdict(returned)
     }
 
@@ -67,10 +71,10 @@ impl Interpreter {
         states: &dyn States,
         request: &RuleRequest<'_>,
     ) -> RuleResult {
-        let rule = RuleCall::new(&self.vm, &mut self.fields, which, states);
+        let rule = RuleCall::new(self, which, states);
         let recorded_at = request.answered.record.as_ref().map(|record| record.time);
         let time = request.answered.time.or(recorded_at).unwrap_or_default();
-        let returned = self.vm.lua().scope(|scope| {
+        let returned = rule.vm.lua().scope(|scope| {
             Ok(call(rule.vm, rule.handler, time, |lua| {
                 let table = rule.request_table(lua, request)?;
                 rule.add_demands(scope, &table, request)?;
@@ -79,15 +83,29 @@ impl Interpreter {
                 (rule.states_table(lua, scope)?, table, ids).into_lua_multi(lua)
             }))
         });
+        rule.record_touched();
+        if let Some(partial) = rule.partial.filter(|_| rule.has_lazy_state.get()) {
+            partial.end();
+        }
         rule.verdict(returned)
     }
 }
 
 impl<'a> RuleCall<'a> {
-    fn new(vm: &'a Vm, fields: &'a mut FieldWatch, (index, rule): (usize, usize), states: &'a dyn States) -> Self {
+    fn new(interpreter: &'a mut Interpreter, (index, rule): (usize, usize), states: &'a dyn States) -> Self {
+        let (vm, fields, partial) =
+            (&interpreter.vm, RefCell::new(&mut interpreter.fields), interpreter.partial.as_ref());
         let declared = &vm.registered.declared[index];
         let (_, handler) = &declared.functions().expect("only a fold has rules").rules[rule];
-        Self { vm, invariant: &declared.name, handler, states, fields: fields.into(), raised: RefCell::default() }
+        let (has_lazy_state, raised) = Default::default();
+        Self { vm, invariant: &declared.name, handler, states, fields, partial, has_lazy_state, raised }
+    }
+
+    /// Records the fields that the rule has touched of split states.
+    fn record_touched(&self) {
+        if let Some(names) = self.partial.filter(|_| self.has_lazy_state.get()).and_then(PartialTables::touched_names) {
+            self.fields.borrow_mut().root(self.invariant, STATE).record_touched(names);
+        }
     }
 
     fn verdict(&self, returned: mlua::Result<RuleResult<MultiValue>>) -> RuleResult {
@@ -113,8 +131,10 @@ impl<'a> RuleCall<'a> {
         let get = |lua: &Lua, (_, id): (LuaValue, LuaValue)| {
             let id = id_of(&id).ok_or_else(|| misuse("states:get(id), with a text or a number"))?;
             let mut table = Ok(LuaValue::Nil);
-            let mut convert =
-                |state: &Value| table = self.fields.borrow_mut().root(self.invariant, STATE).state(lua, state);
+            let mut convert = |state: &FoldState| {
+                self.has_lazy_state.update(|has_one| has_one || matches!(state, FoldState::Split(_)));
+                table = self.fields.borrow_mut().root(self.invariant, STATE).state(lua, state, self.partial);
+            };
             self.or_end(self.states.read(&id, &mut convert))?;
             table
         };
