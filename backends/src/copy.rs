@@ -13,7 +13,6 @@ use dacapo_core::{
 use crate::postgres;
 use crate::{
     Standing, location,
-    page::size_of_event,
     sqlite::{self, ChainHead},
 };
 
@@ -139,7 +138,7 @@ impl Source {
             let lost = || StoreError::Damaged(format!("its log ended at {end}, and now ends at {}", self.read));
             self.read = events.last().ok_or_else(lost)?.position;
             commit.completions.extend(self.store.completions(events.iter().map(|event| event.position).collect())?);
-            bytes += events.iter().map(|event| size_of_event(event)).sum::<usize>();
+            bytes += events.iter().map(|event| event.bytes()).sum::<usize>();
             commit.events.extend(events);
         }
         // Sorted like the index of completions, so that the index only grows at its end.

@@ -27,7 +27,7 @@ impl Room {
     pub(crate) fn take(&mut self, event: &Event) {
         debug_assert!(!self.is_full(), "a full page takes nothing");
         self.events -= 1;
-        self.bytes = self.bytes.saturating_sub(size_of_event(event));
+        self.bytes = self.bytes.saturating_sub(event.bytes());
     }
 
     /// Fills the page from `events`.
@@ -50,15 +50,4 @@ pub(crate) fn page_limit(limit: usize) -> usize {
         0 => limits::PAGE_EVENTS_MAX,
         _ => limit.min(limits::PAGE_EVENTS_MAX),
     }
-}
-
-/// The size in bytes of an event's names and payload, without the JSON around them.
-pub(crate) fn size_of_event(event: &Event) -> usize {
-    let Event { id, event_type, key, correlation, causation, source, data, attributes, .. } = event;
-    let causation = causation.as_ref().map_or("", |id| id.as_str());
-    [id.as_str(), event_type.as_str(), key.as_str(), correlation.as_str(), causation, source.as_str(), data.as_str()]
-        .into_iter()
-        .map(str::len)
-        .sum::<usize>()
-        + attributes.bytes()
 }

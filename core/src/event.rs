@@ -224,6 +224,16 @@ pub struct Event {
     pub attributes: Attributes,
 }
 
+impl Event {
+    /// The size of its names, payload and attributes, without the JSON around them. Pages and budgets of memory count this.
+    pub fn bytes(&self) -> usize {
+        let Self { id, event_type, key, correlation, causation, source, data, attributes, .. } = self;
+        let causation = causation.as_ref().map_or("", |id| id.as_str());
+        let names = [id.as_str(), event_type.as_str(), key.as_str(), correlation.as_str(), causation, source.as_str()];
+        names.into_iter().map(str::len).sum::<usize>() + data.as_str().len() + attributes.bytes()
+    }
+}
+
 /// What a publisher demands of a key's head. In JSON: `"any"`, or the number.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash)]
 pub enum Expectation {

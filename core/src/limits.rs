@@ -53,6 +53,31 @@ pub const PAGE_EVENTS_MAX: usize = 1_000;
 /// one more event of the largest size, and the JSON around them, it still fits into a frame.
 pub const PAGE_BYTES_MAX: usize = 2 << 20;
 
+/// A limit that counts events in memory also bounds their bytes, at this many for each. Usual events are far smaller, so
+/// they reach the count first.
+const BYTES_PER_EVENT: usize = 2 << 10;
+
+/// The budget in bytes that goes with a limit of so many events.
+pub const fn bytes_for(events: usize) -> usize {
+    events.saturating_mul(BYTES_PER_EVENT)
+}
+
+/// With this many bytes in the lanes of all services, memory is tight. It is four full windows by default.
+const ALL_PENDING_BYTES_MIN: usize = 128 << 20;
+
+/// The bytes of a service's window while memory is tight: more than one lane holds, so that it cannot stop the others.
+pub const TIGHT_WINDOW_BYTES_MAX: usize = 4 << 20;
+
+/// Pages that the bus reads from its store at once. They keep its readers busy, and take less than 100 MiB.
+pub const READS_AT_ONCE_MAX: usize = 32;
+
+/// Of those, the pages for the spilled lanes of one service. Its budget can be exceeded by that many.
+pub(crate) const LANE_READS_AT_ONCE_MAX: usize = 16;
+
+/// A commit ends with the publish or completion that brings its events to this many bytes. The store copies them, and all
+/// responses wait for it.
+pub const COMMIT_BYTES_MAX: usize = 16 << 20;
+
 /// Distinct token names over the life of a log. All are kept in memory, even revoked ones. A revoked name may be used again.
 pub const TOKENS_MAX: usize = 10_000;
 
@@ -201,9 +226,9 @@ pub struct Limits {
     /// Disconnects with one event open after which its lane is parked. Higher than `failures_max`, so that rolling
     /// restarts park nothing, while an event that kills its instance still ends.
     pub disconnects_max: u32,
-    /// Events of one service in memory that are not completed; more wait in the log.
+    /// Events of one service in memory that are not completed; more wait in the log. See also [`bytes_for`].
     pub service_pending_max: usize,
-    /// Events of one lane in memory; more wait in the log.
+    /// Events of one lane in memory; more wait in the log. See also [`bytes_for`].
     pub lane_pending_max: usize,
     /// How far a lane may hold the frontier back before it is put on the list of lanes behind.
     pub frontier_lag_max: u64,
@@ -213,7 +238,7 @@ pub struct Limits {
     pub idle_lanes_moved_max: usize,
     /// Key heads that are cached; the others are looked up in the store.
     pub heads_max: usize,
-    /// Recent events that are cached by id; older ones are looked up in the store.
+    /// Recent events that are cached by id; older ones are looked up in the store. See also [`bytes_for`].
     pub recent_events_max: usize,
     /// Events in one commit: bounds the time that a commit takes, and so the latency of those behind it.
     pub commit_events_max: usize,
@@ -255,6 +280,11 @@ impl Limits {
     pub fn probe_gaps(&self) -> (Duration, Duration) {
         let shortest = (self.delivery_deadline / 3).clamp(Duration::from_millis(1), Duration::from_secs(10));
         (shortest, shortest * 30)
+    }
+
+    /// The bytes in the lanes of all services from which memory is tight. It grows with a larger window.
+    pub(crate) fn all_pending_bytes_max(&self) -> usize {
+        bytes_for(self.service_pending_max).saturating_mul(4).max(ALL_PENDING_BYTES_MIN)
     }
 
     /// The allowed range of each limit. The settings of users are checked against it.

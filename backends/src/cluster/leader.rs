@@ -103,9 +103,7 @@ impl Node {
         let mut next = commit.as_deref().map_or_else(|| row.beaten(), |commit| row.committed(commit));
         // A commit counts as large only on a database that lets heartbeats overtake it.
         let bytes: usize = match &commit {
-            Some(commit) if self.database.lets_beats_pass() => {
-                commit.events.iter().map(|event| crate::page::size_of_event(event)).sum()
-            }
+            Some(commit) if self.database.lets_beats_pass() => commit.events.iter().map(|event| event.bytes()).sum(),
             _ => 0,
         };
         let is_written = match commit {

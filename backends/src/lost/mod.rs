@@ -46,7 +46,6 @@ pub use self::{
     former::Former,
     keys::{may_have_causes_by_place, may_have_keys_by_place},
 };
-use crate::page::size_of_event;
 
 /// A commit ends with the step that brings it to this many rows, or to `COMMIT_BYTES`.
 const COMMIT_ROWS: usize = 2_000;
@@ -198,7 +197,7 @@ fn into_commits(events: &[Arc<Event>], mut rows: Rows, end: Position) -> Vec<Com
             Some((position, _)) if *position <= end => *position,
             _ => {
                 let Some(step) = steps.next() else { break };
-                bytes += step.iter().map(|event| size_of_event(event)).sum::<usize>();
+                bytes += step.iter().map(|event| event.bytes()).sum::<usize>();
                 commit.events.extend_from_slice(step);
                 step[step.len() - 1].position
             }

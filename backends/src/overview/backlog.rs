@@ -14,7 +14,6 @@ use dacapo_core::{
 };
 
 use super::Log;
-use crate::page::size_of_event;
 
 /// What one overview may read. A scrape comes every few seconds, and shares the store's readers with the bus.
 pub(super) const BUDGET: Budget = Budget { events: 20_000, lanes: 256 };
@@ -77,7 +76,7 @@ pub(super) async fn count(
         let Page::Undone { events, more, .. } = page else { panic!("an undone read was answered with {page:?}") };
         for undone in &events {
             backlog.add(&undone.event);
-            budget.events = budget.events.saturating_sub(size_of_event(&undone.event).div_ceil(EVENT_BYTES));
+            budget.events = budget.events.saturating_sub(undone.event.bytes().div_ceil(EVENT_BYTES));
         }
         if more && let Some(last) = events.last() {
             turns.push_back(Turn { service, stretch: stretch.after(&last.event), is_first: false });

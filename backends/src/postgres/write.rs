@@ -26,7 +26,6 @@ use super::{
 };
 use crate::{
     cluster::{Acknowledged, Row, Sight, Written},
-    page::size_of_event,
     sqlite::chained,
 };
 
@@ -163,7 +162,7 @@ impl<'a> Arguments<'a> {
             .each(events, |event| event.version.0 as i64)
             .each(events, |event| event.time.0 as i64)
             .each(events, |event| digest::checksum(event) as i64)
-            .each(shown, |event| size_of_event(event) as i64)
+            .each(shown, |event| event.bytes() as i64)
             .each(events, |event| event.id.as_str())
             .each(events, |event| event.event_type.as_str())
             .each(events, |event| event.key.as_str())

@@ -175,13 +175,7 @@ impl Bus {
             debug_assert!(lane.pending.is_empty(), "a parked lane holds nothing");
             let position = first.event.position;
             // A parked lane holds no events. The skipped one is put back, so that it ends as a delivered one would.
-            lane.pending.push_back(super::service::Pending {
-                event: first.event,
-                previous: first.previous,
-                attempts: 0,
-                verdict: super::moves::MoveVerdict::Deliver,
-            });
-            service.pending += 1;
+            lane.push(first.into(), &mut service.pending);
             self.finish_event(name, key, position, Ending { produced, ..Ending::skipped() });
             self.mark(marks::SKIPPED);
         } else {
@@ -225,7 +219,7 @@ fn service_status(service: &Service) -> ServiceStatus {
         types: service.types.clone(),
         frontier: service.current_frontier(),
         loaded: service.loaded,
-        pending: service.pending,
+        pending: service.pending.events,
         open: service.instances.values().map(|instance| instance.open as usize).sum(),
         lanes_behind: service.lanes_behind(),
         lanes_parked: service.count_lanes(|lane| lane.parked.is_some()),

@@ -201,6 +201,7 @@ impl Bus {
             position: event.position,
             time: event.time,
         };
+        self.group_commit.event_bytes += event.bytes();
         self.group_commit.commit.events.push(event);
         self.group_commit.before.push(before);
         self.update_book();

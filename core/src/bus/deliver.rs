@@ -321,8 +321,9 @@ impl Bus {
     /// For the planted bug `last-event-lost`: drops a lane's last event. No later event would reveal that it is missing.
     fn drop_last_event(&mut self, name: &ServiceName, key: &Key) {
         let Some(service) = self.services.existing_mut(name) else { return };
-        let Some(last) = service.lanes.existing_mut(key).and_then(|lane| lane.pending.pop_front()) else { return };
-        service.pending -= 1;
+        let Some(last) = service.lanes.existing_mut(key).and_then(|lane| lane.pop_first(&mut service.pending)) else {
+            return;
+        };
         service.outstanding.remove(&last.event.position);
         self.remove_drained(name, key);
     }
@@ -495,13 +496,16 @@ impl Bus {
         let Some(service) = self.services.existing_mut(name) else { return };
         let Some(lane) = service.lanes.existing_mut(key) else { return };
         debug_assert!(lane.open.is_empty(), "open deliveries are withdrawn first");
-        service.pending -= lane.pending.len();
         service.resumed.remove(key);
         lane.next_version = lane.pending.front().map_or(lane.next_version, |first| first.event.version);
-        let delivered = lane.pending.drain(..).filter(|pending| pending.attempts > 0);
-        lane.attempts.extend(delivered.map(|pending| (pending.event.version, pending.attempts)));
+        while let Some(pending) = lane.pop_first(&mut service.pending) {
+            if pending.attempts > 0 {
+                lane.attempts.insert(pending.event.version, pending.attempts);
+            }
+        }
         lane.spilled = true;
         lane.reading = None;
+        self.dirty_services.insert(name.clone()); // Other lanes may wait for the memory.
     }
 
     /// The lane's back-off is over.
@@ -524,8 +528,7 @@ impl Bus {
         if self.config.planted.is(Bug::ParkedLaneLeaks) {
             // The first event is set aside, and those behind it are delivered.
             lane.failures = 0;
-            if let Some(first) = lane.pending.pop_front() {
-                service.pending -= 1;
+            if let Some(first) = lane.pop_first(&mut service.pending) {
                 service.outstanding.remove(&first.event.position);
             }
             self.list_lane(name, key);
@@ -571,9 +574,9 @@ impl Bus {
         }
         let Some(service) = self.services.existing_mut(name) else { return };
         let Some(lane) = service.lanes.existing_mut(key) else { return };
-        let Some(first) = existing(lane.pending.pop_front(), "the event that ended") else { return };
+        let Some(first) = existing(lane.pop_first(&mut service.pending), "the event that ended") else { return };
         assert_eq!(first.event.position, position, "a lane's events end in order");
-        service.pending -= 1;
+        self.group_commit.ended_bytes += first.bytes;
         service.outstanding.remove(&position);
         service.in_doubt.remove(position);
         lane.next_version = first.event.version.next();

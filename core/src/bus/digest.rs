@@ -78,6 +78,8 @@ impl Bus {
             moves,
             open_keys: _, // Follows from the lanes.
             reads: open_reads,
+            read_queue,
+            is_memory_tight: _, // No search has large events.
             last_read_id: _,
             last_session,
             system_event_count,
@@ -145,6 +147,10 @@ impl Bus {
                 (base.sequence - durable_at_start).hash(to);
             }
         }
+        let of_lanes = services.values().flat_map(|service| &service.lane_reads.waiting);
+        for waiting in read_queue.waiting.iter().chain(of_lanes) {
+            (&waiting.read, &waiting.purpose).hash(to);
+        }
         for (at, timer) in timers.iter() {
             (base.until(*at), timer).hash(to);
         }
@@ -180,7 +186,7 @@ fn commit_digest(commit: &Commit, base: &Base<'_>, to: &mut StableHasher) {
 }
 
 fn gather_digest(gather: &GroupCommit, base: &Base<'_>, to: &mut StableHasher) {
-    let GroupCommit { commit, before, in_flight, impacts: _ } = gather;
+    let GroupCommit { commit, before, in_flight, impacts: _, event_bytes: _, ended_bytes: _ } = gather;
     commit_digest(commit, base, to);
     before.hash(to);
     in_flight.is_some().hash(to);
@@ -192,8 +198,18 @@ fn gather_digest(gather: &GroupCommit, base: &Base<'_>, to: &mut StableHasher) {
 
 /// Returns whether a cache is more than half full, so that it may soon have to evict.
 fn knowledge_digest(knowledge: &Knowledge, base: &Base<'_>, to: &mut StableHasher) -> bool {
-    let Knowledge { position, durable, durable_sequence: _, heads, heads_by_age, ids_by_age, ids, done, done_by_age } =
-        knowledge;
+    let Knowledge {
+        position,
+        durable,
+        durable_sequence: _,
+        heads,
+        heads_by_age,
+        ids_by_age,
+        event_bytes: _,
+        ids,
+        done,
+        done_by_age,
+    } = knowledge;
     (position, durable, heads.len(), ids.len(), done).hash(to);
     for (key, (head, _)) in heads.sorted() {
         (key, head).hash(to);
@@ -210,7 +226,7 @@ fn knowledge_digest(knowledge: &Knowledge, base: &Base<'_>, to: &mut StableHashe
         for (age, key) in heads_by_age {
             (base.ahead(*age), key).hash(to);
         }
-        for (age, id) in ids_by_age {
+        for (age, id, _) in ids_by_age {
             (base.ahead(*age), id).hash(to);
         }
         for (age, completion) in done_by_age {
@@ -250,7 +266,8 @@ fn service_digest(service: &Service, base: &Base<'_>, to: &mut StableHasher) {
         lanes,
         idle,
         pending,
-        resumed: _, // Follows from the lanes.
+        lane_reads: _, // They are hashed with the other reads.
+        resumed: _,    // Follows from the lanes.
         instances,
         last_owner: last_assigned,
         unowned,
@@ -270,7 +287,7 @@ fn service_digest(service: &Service, base: &Base<'_>, to: &mut StableHasher) {
         frontier,
         loaded,
         outstanding,
-        pending,
+        pending.events,
         last_assigned,
         unowned.ranked_in(unowned),
         suspects,
@@ -334,6 +351,7 @@ fn lane_digest(lane: &Lane, base: &Base<'_>, to: &mut StableHasher) {
         owner,
         epoch,
         pending,
+        bytes: _, // Follows from its events.
         open,
         deadline,
         next_version,
@@ -362,7 +380,7 @@ fn lane_digest(lane: &Lane, base: &Base<'_>, to: &mut StableHasher) {
         (open.conflicts + 2).saturating_sub(CONFLICTS_MIN).hash(to);
     }
     reading.is_some().hash(to);
-    if let Some(LaneReading { id, arriving, overflowed }) = reading {
+    if let Some(LaneReading { id, arriving, arriving_bytes: _, overflowed }) = reading {
         (base.rank(*id), arriving, overflowed).hash(to);
     }
 }

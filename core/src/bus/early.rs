@@ -102,6 +102,8 @@ impl Bus {
         let is_first_attempt = lane.pending.get(lane.open.len()).is_some_and(|next| next.attempts == 0);
         // Without this limit, a stalled disk would let a whole backlog pile up, and a crash would repeat all of it.
         let ahead_max = limits.commit_events_max.min(limits.send_queue_bytes_max / BYTES_PER_ANSWER);
-        is_conn_clear && are_earlier_sent && is_first_attempt && self.group_commit.commit.completions.len() < ahead_max
+        let next = &self.group_commit;
+        let has_room = next.commit.completions.len() < ahead_max && next.ended_bytes < crate::limits::COMMIT_BYTES_MAX;
+        is_conn_clear && are_earlier_sent && is_first_attempt && has_room
     }
 }

@@ -16,12 +16,13 @@ use super::{
     Bus,
     existing::Existing,
     group_commit::ByType,
-    moves::MoveVerdict,
+    memory::is_lane_full,
     reads::Purpose,
     service::{LaneReading, Pending},
 };
 use crate::{
     event::Event,
+    limits::PAGE_BYTES_MAX,
     marks::bus as marks,
     names::{EventType, Key, Position, ServiceName, Version},
     planted::Bug,
@@ -32,16 +33,18 @@ use crate::{
 #[derive(Debug, Clone, Default, Hash)]
 pub(super) struct LiveBuffer {
     pub(super) events: VecDeque<UnhandledEvent>,
+    bytes: usize,
     /// More events came than the buffer may hold, so it was emptied. The next read fetches them.
     pub(super) overflowed: bool,
 }
 
 impl LiveBuffer {
     pub(super) fn push(&mut self, unhandled: UnhandledEvent, events_max: usize) {
-        if self.overflowed || self.events.len() >= events_max {
+        if self.overflowed || self.events.len() >= events_max || self.bytes >= PAGE_BYTES_MAX {
             self.overflowed = true;
             self.events.clear();
         } else {
+            self.bytes += unhandled.event.bytes();
             self.events.push_back(unhandled);
         }
     }
@@ -84,7 +87,7 @@ impl Bus {
         }
         for (event, before) in commit.events.iter().zip(before) {
             let Some(service) = self.services.existing_mut(name) else { return };
-            if service.room(&self.config.limits) == 0 {
+            if service.room(&self.config.limits, self.is_memory_tight) == 0 {
                 self.mark(marks::SERVICE_WINDOW_FULL);
                 return; // The window is full: from here on it is behind.
             }
@@ -100,7 +103,8 @@ impl Bus {
     fn feed_event(&mut self, name: &ServiceName, unhandled: UnhandledEvent) {
         let limits = &self.config.limits;
         let Some(service) = self.services.existing_mut(name) else { return };
-        let UnhandledEvent { event, previous } = unhandled;
+        let pending = Pending::from(unhandled);
+        let event = &pending.event;
         let key = event.key.clone();
         if self.knowledge.done(name, event.position).is_some() {
             return; // The page was read before the completion was durable.
@@ -118,20 +122,22 @@ impl Bus {
         if !lane.spilled && event.version <= lane.loaded_version() {
             return; // The lane was read from the log beyond what the service had looked at.
         }
-        let pending = Pending { event, previous, attempts: 0, verdict: MoveVerdict::Deliver };
         // The event stays in the log. If the lane is being read, the read may miss it, so it is buffered.
         if lane.spilled {
             if let Some(reading) = &mut lane.reading {
-                if reading.overflowed || reading.arriving.len() >= limits.lane_pending_max {
+                // Any number of reads may wait for their turn, so only the open ones have buffers.
+                let is_full = is_lane_full(reading.arriving.len(), reading.arriving_bytes, limits);
+                if reading.overflowed || is_full || !self.reads.contains_key(&reading.id) {
                     reading.overflowed = true;
                     reading.arriving.clear();
                 } else {
+                    reading.arriving_bytes += pending.bytes;
                     reading.arriving.push_back(pending);
                 }
             }
             return;
         }
-        if lane.is_blocked() || lane.pending.len() >= limits.lane_pending_max {
+        if lane.is_blocked() || is_lane_full(lane.pending.len(), lane.bytes, limits) {
             self.mark(marks::LANE_SPILLED);
             self.list_lane(name, &key);
             if let Some(lane) = self.lane_mut(name, &key) {
@@ -142,8 +148,7 @@ impl Bus {
         if !lane.listed {
             service.outstanding.insert(pending.event.position, key.clone());
         }
-        lane.pending.push_back(pending);
-        service.pending += 1;
+        lane.push(pending, &mut service.pending);
         self.match_arrived(name, &key, 1);
         self.enqueue(name, &key);
     }
@@ -157,7 +162,7 @@ impl Bus {
             return;
         }
         let window = service.window(limits);
-        let room = service.room(limits);
+        let room = service.room(limits, self.is_memory_tight);
         // Half of the window must be free, so that a full one is not refilled event by event.
         if room == 0 || room < window / 2 {
             return;
@@ -177,6 +182,7 @@ impl Bus {
     /// Takes a page of the log past the service's `loaded` position.
     pub(super) fn on_service_read(&mut self, name: &ServiceName, id: u64, page: Page) {
         let Page::Undone { events, through, more } = page else { panic!("an undone read was answered with {page:?}") };
+        self.weigh_services();
         let Some(service) = self.services.existing_mut(name) else { return };
         let Some((_, arriving)) = service.reading.take_if(|(open, _)| *open == id) else {
             return; // The service began anew meanwhile.
@@ -199,7 +205,7 @@ impl Bus {
                 if unhandled.event.position <= service.loaded {
                     continue;
                 }
-                if service.room(&self.config.limits) == 0 {
+                if service.room(&self.config.limits, self.is_memory_tight) == 0 {
                     break;
                 }
                 service.loaded = unhandled.event.position;
@@ -237,25 +243,31 @@ impl Bus {
         };
         let (after, types) = (lane.loaded_version(), service.types.clone());
         let read = Read::Lane { service: name.clone(), key: key.clone(), after, through, types, limit };
-        let id = self.begin_read(read, Purpose::Lane(name.clone(), key.clone()));
-        if let Some(lane) = self.lane_mut(name, key) {
-            lane.reading = Some(LaneReading { id, arriving: VecDeque::new(), overflowed: false });
-        }
+        let read = self.new_read(read, Purpose::Lane(name.clone(), key.clone()));
+        let Some(service) = self.services.existing_mut(name) else { return };
+        let Some(lane) = service.lanes.existing_mut(key) else { return };
+        lane.reading =
+            Some(LaneReading { id: read.id, arriving: VecDeque::new(), arriving_bytes: 0, overflowed: false });
+        service.lane_reads.waiting.push_back(read);
+        self.begin_lane_reads(name);
     }
 
     /// Takes a page of a spilled lane.
     pub(super) fn on_lane_read(&mut self, name: &ServiceName, key: &Key, id: u64, page: Page) {
         let Page::Undone { events, more, .. } = page else { panic!("a lane read was answered with {page:?}") };
         let lane_pending_max = self.config.limits.lane_pending_max;
+        self.weigh_services();
+        self.dirty_services.insert(name.clone());
         let Some(service) = self.services.existing_mut(name) else { return };
+        service.lane_reads.open -= 1;
         // The lane may have failed, been parked or been drained meanwhile.
         let Some(lane) = service.lanes.get_mut(key) else { return };
         let Some(reading) = lane.reading.take_if(|reading| reading.id == id) else { return };
         let (mut attempts, failures) = (std::mem::take(&mut lane.attempts), lane.failures);
         self.mark(marks::SPILLED_LANE_READ);
-        let read = events.into_iter().map(|UnhandledEvent { event, previous }| {
-            let attempts = attempts.remove(&event.version).unwrap_or_default();
-            Pending { event, previous, attempts, verdict: MoveVerdict::Deliver }
+        let read = events.into_iter().map(|unhandled| {
+            let attempts = attempts.remove(&unhandled.event.version).unwrap_or_default();
+            Pending { attempts, ..unhandled.into() }
         });
         let mut loaded: Vec<Pending> = read.collect();
         // Of attempts before the bus restarted, only the number of failures is known.
@@ -280,11 +292,12 @@ impl Bus {
         let Some(lane) = service.lanes.existing_mut(key) else { return };
         lane.spilled = !caught_up || lane.parked.is_some();
         lane.attempts = attempts;
-        service.pending += loaded.len();
         if lane.paused.is_some() && !loaded.is_empty() {
             service.resumed.insert(key.clone());
         }
-        lane.pending.extend(loaded);
+        for pending in loaded {
+            lane.push(Pending { is_read_back: true, ..pending }, &mut service.pending);
+        }
         if lane.is_drained() {
             self.remove_drained(name, key);
         } else {
@@ -292,7 +305,6 @@ impl Bus {
             self.match_arrived(name, key, count);
             self.enqueue(name, key);
         }
-        self.dirty_services.insert(name.clone());
     }
 
     /// Records a lane in the store's list of lanes that are behind, so that the frontier can pass it.

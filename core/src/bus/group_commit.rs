@@ -8,6 +8,7 @@ use std::{collections::VecDeque, sync::Arc};
 
 use super::{Output, early::CommitImpact};
 use crate::{
+    limits::{COMMIT_BYTES_MAX, Limits},
     names::{EventType, Position, Term, Version},
     store::Commit,
     wire::{FromBus, Token},
@@ -22,6 +23,10 @@ pub(super) struct GroupCommit {
     pub(super) commit: Commit,
     /// For each event in `commit`, the versions that its key had before.
     pub(super) before: Vec<ByType>,
+    /// The bytes of the events in `commit`.
+    pub(super) event_bytes: usize,
+    /// The bytes of the events that `commit` completes or skips.
+    pub(super) ended_bytes: usize,
     /// The commit that the store is writing, with its own `before`.
     pub(super) in_flight: Option<(Arc<Commit>, Vec<ByType>)>,
     /// The impact of the next commit, and that of the commit in flight.
@@ -31,7 +36,14 @@ pub(super) struct GroupCommit {
 impl GroupCommit {
     pub(super) fn new(term: Term) -> Self {
         let commit = Commit { sequence: 1, term, ..Commit::default() };
-        Self { commit, before: Vec::new(), in_flight: None, impacts: Default::default() }
+        Self {
+            commit,
+            before: Vec::new(),
+            event_bytes: 0,
+            ended_bytes: 0,
+            in_flight: None,
+            impacts: Default::default(),
+        }
     }
 
     /// The latest commit that the decisions so far depend on; `None` if all of them are durable.
@@ -58,6 +70,7 @@ impl GroupCommit {
             Commit { sequence: self.commit.sequence + 1, term: self.commit.term, completions, ..Commit::default() };
         let commit = Arc::new(std::mem::replace(&mut self.commit, next));
         self.in_flight = Some((Arc::clone(&commit), std::mem::take(&mut self.before)));
+        (self.event_bytes, self.ended_bytes) = (0, 0);
         // The submitted commit keeps its impact, and the new next commit reuses the other one.
         self.impacts.swap(0, 1);
         self.impacts[0].clear();
@@ -77,6 +90,11 @@ impl GroupCommit {
         let sequence = self.commit.sequence + 1;
         *self = Self::new(self.commit.term);
         self.commit.sequence = sequence;
+    }
+
+    /// Whether the next commit takes no further publish or completion.
+    pub(super) fn is_full(&self, limits: &Limits) -> bool {
+        self.commit.events.len() >= limits.commit_events_max || self.event_bytes >= COMMIT_BYTES_MAX
     }
 
     pub(super) fn is_in_flight(&self) -> bool {

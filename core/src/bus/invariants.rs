@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::{Bus, Output, service::Service, takers::WaitingLanes};
+use super::{Bus, Output, memory::PendingSize, service::Service, takers::WaitingLanes};
 use crate::{names::Key, trace::What};
 
 impl Bus {
@@ -24,11 +24,16 @@ impl Bus {
         let limits = &self.config.limits;
         assert!(service.loaded <= self.knowledge.durable, "{name} has loaded what is not durable");
         assert!(service.current_frontier() <= service.loaded, "{name}: the frontier passes what is loaded");
-        let mut pending = 0;
+        let mut pending = PendingSize::default();
         let mut open: BTreeMap<&str, u32> = BTreeMap::new();
         let mut outstanding: BTreeMap<_, &Key> = BTreeMap::new();
         for (key, lane) in service.lanes.sorted() {
-            pending += lane.pending.len();
+            let mut bytes = 0;
+            for event in &lane.pending {
+                pending.add(event);
+                bytes += event.bytes;
+            }
+            assert_eq!(lane.bytes, bytes, "{name}/{key}: the bytes of its events are counted");
             assert!(lane.open.len() <= lane.pending.len(), "{name}/{key}: what is open is pending");
             assert!(lane.open.len() <= limits.lane_open_max, "{name}/{key}: too many open deliveries");
             assert!(!lane.is_blocked() || lane.pending.is_empty(), "{name}/{key}: a blocked lane holds nothing");
@@ -77,7 +82,7 @@ impl Bus {
         );
         let resumed = service.count_lanes(|lane| lane.paused.is_some() && !lane.pending.is_empty());
         assert_eq!(service.resumed.len(), resumed, "{name}: the lanes that have resumed are counted");
-        assert_eq!(service.pending, pending, "{name}: the count of pending events is right");
+        assert_eq!(service.pending, pending, "{name}: the size of the pending events is right");
         assert!(
             service.outstanding.iter().map(|(position, key)| (*position, key)).eq(outstanding),
             "{name}: what holds the frontier back is what is pending in lanes that are not listed"
@@ -110,8 +115,10 @@ impl Bus {
         }
         for service in self.services.values_mut() {
             let pending_max = service.pending_max(limits);
-            let service_sizes =
-                [("pending", service.pending, pending_max), ("idle lanes", service.idle.len(), limits.idle_lanes_max)];
+            let service_sizes = [
+                ("pending", service.pending.events, pending_max),
+                ("idle lanes", service.idle.len(), limits.idle_lanes_max),
+            ];
             for (index, (name, size, limit)) in service_sizes.into_iter().enumerate() {
                 if service.reported_sizes.is_news(index, size as u64, limit as u64) {
                     sizes.push((format!("{name} of {}", service.name), size as u64, limit as u64));

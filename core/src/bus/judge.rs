@@ -243,7 +243,7 @@ impl Bus {
         let mut any = false;
         // Nothing is judged while the book of personal fields is read, or while the store is asked whether it keeps timers.
         let knows_enough = self.personal.deferred_reads.is_none() && !self.key_timers.awaits_store();
-        while knows_enough && self.group_commit.commit.events.len() < self.config.limits.commit_events_max {
+        while knows_enough && !self.group_commit.is_full(&self.config.limits) {
             if !self.obey_reservations() {
                 break;
             }
@@ -261,7 +261,7 @@ impl Bus {
                 }
             }
         }
-        if self.group_commit.commit.events.len() >= self.config.limits.commit_events_max && self.inbox.len() > 0 {
+        if self.group_commit.is_full(&self.config.limits) && self.inbox.len() > 0 {
             self.mark(marks::COMMIT_FULL);
         }
         let limits = &self.config.limits;

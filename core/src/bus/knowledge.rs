@@ -12,7 +12,7 @@ use std::{
 
 use crate::{
     event::Event,
-    limits::Limits,
+    limits::{Limits, bytes_for},
     names::{EventId, Key, Position, ServiceName},
     store::KeyHead,
     unordered::Unordered,
@@ -30,7 +30,9 @@ pub(super) struct Knowledge {
     /// The head of each cached key, with the sequence number of its commit. That number is an entry's *age* below.
     pub(super) heads: Unordered<Key, (KeyHead, u64)>,
     pub(super) heads_by_age: BTreeSet<(u64, Key)>,
-    pub(super) ids_by_age: VecDeque<(u64, EventId)>,
+    /// The age and id of each cached event, and the bytes that it counts for in `event_bytes`.
+    pub(super) ids_by_age: VecDeque<(u64, EventId, usize)>,
+    pub(super) event_bytes: usize,
     pub(super) ids: Unordered<EventId, Arc<Event>>,
     /// Recent completions, each with the events that it produced.
     pub(super) done: Unordered<(ServiceName, Position), Arc<[Produced]>>,
@@ -54,7 +56,7 @@ impl Knowledge {
     pub(super) fn events_after(&self, position: Position) -> Option<impl Iterator<Item = &Arc<Event>>> {
         let count = usize::try_from(self.position.0.checked_sub(position.0)?).ok()?;
         let first = self.ids_by_age.len().checked_sub(count)?;
-        Some(self.ids_by_age.range(first..).filter_map(|(_, id)| self.event(id)))
+        Some(self.ids_by_age.range(first..).filter_map(|(_, id, _)| self.event(id)))
     }
 
     /// The events that a service's completion of `position` produced, if that completion is cached.
@@ -74,7 +76,9 @@ impl Knowledge {
         debug_assert_eq!(event.position, self.position.next(), "positions are gap-free");
         self.position = event.position;
         self.set_head(event.key.clone(), head, sequence);
-        self.ids_by_age.push_back((sequence, event.id.clone()));
+        let bytes = event.bytes();
+        self.event_bytes += bytes;
+        self.ids_by_age.push_back((sequence, event.id.clone(), bytes));
         self.ids.insert(event.id.clone(), Arc::clone(event));
     }
 
@@ -109,12 +113,7 @@ impl Knowledge {
                 self.heads.remove(&key);
             }
         }
-        let is_evictable = |front: Option<&(u64, EventId)>| front.is_some_and(|(age, _)| *age <= floor);
-        while self.ids_by_age.len() > limits.recent_events_max && is_evictable(self.ids_by_age.front()) {
-            if let Some((_, id)) = self.ids_by_age.pop_front() {
-                self.ids.remove(&id);
-            }
-        }
+        while self.ids_by_age.len() > limits.recent_events_max && self.evict_oldest_event(floor) {}
         while self.done.len() > limits.recent_events_max
             && self.done_by_age.front().is_some_and(|(age, _)| *age <= floor)
         {
@@ -122,6 +121,19 @@ impl Knowledge {
                 self.done.remove(&completion);
             }
         }
+    }
+
+    /// Evicts the events that exceed the cache's bytes, but none that was decided after the commit `floor`.
+    pub(super) fn evict_bytes(&mut self, limits: &Limits, floor: u64) {
+        while self.event_bytes > bytes_for(limits.recent_events_max) && self.evict_oldest_event(floor) {}
+    }
+
+    /// Returns false if there is no event up to the commit `floor`.
+    fn evict_oldest_event(&mut self, floor: u64) -> bool {
+        let Some((_, id, bytes)) = self.ids_by_age.pop_front_if(|(age, ..)| *age <= floor) else { return false };
+        self.ids.remove(&id);
+        self.event_bytes -= bytes;
+        true
     }
 
     /// The numbers of cached heads, ids and completions.

@@ -24,6 +24,7 @@
 //!   `reservations` ends a run of conflicts.
 //! * Calls: `calls` pauses them and gives them up, `call_history` tells couriers how long one has waited, `untried_calls`
 //!   and `attempts` tell the next bus which were tried, and `paired_calls`, `reruns` and `replays` find calls that repeat others.
+//! * Memory: `memory` has the budgets of services in bytes, and `read_queue` bounds the pages that are being read.
 //! * `key_timers` fires timers, `expiring` lets recorded requests expire, and `knowledge` caches a bounded part of the store.
 
 mod admin;
@@ -50,11 +51,13 @@ mod judge;
 mod key_timers;
 mod knowledge;
 mod line;
+mod memory;
 mod moves;
 mod numbered;
 mod paired_calls;
 mod pauses;
 mod probes;
+mod read_queue;
 mod reads;
 mod replays;
 mod reruns;
@@ -130,6 +133,7 @@ impl Config {
 
 /// The state machine of the bus. The module's documentation describes how to drive it.
 #[derive(Debug, Clone)]
+#[expect(clippy::struct_excessive_bools, reason = "each is a fact of its own")]
 pub struct Bus {
     config: Config,
     term: Term,
@@ -165,6 +169,9 @@ pub struct Bus {
     /// The lane of each open delivery.
     open_keys: Unordered<(ServiceName, Position), Key>,
     reads: BTreeMap<u64, OpenRead>,
+    read_queue: read_queue::ReadQueue,
+    /// The services together hold too much; see [`memory`].
+    is_memory_tight: bool,
     last_read_id: u64,
     last_session: u64,
     /// The number of system events in this term. Their ids are derived from it.
@@ -218,6 +225,8 @@ impl Bus {
             moves: moves::Moves::default(),
             open_keys: Unordered::default(),
             reads: BTreeMap::new(),
+            read_queue: read_queue::ReadQueue::default(),
+            is_memory_tight: false,
             last_read_id: 0,
             last_session: 0,
             system_event_count: 0,
@@ -365,6 +374,7 @@ impl Bus {
             self.continue_matching();
             while let Some(name) = self.dirty_services.pop_first() {
                 self.deliver_ready(&name);
+                self.begin_lane_reads(&name);
                 self.read_next_page(&name);
                 self.list_slow_lanes(&name);
             }
@@ -376,9 +386,13 @@ impl Bus {
         self.begin_round_if_due();
         self.begin_expiry_if_due();
         self.begin_look_up();
+        self.open_waiting_reads();
         let oldest_in_use = self.reads.values().map(|read| read.sequence).chain(self.inbox.oldest_sequence()).min();
         let floor = oldest_in_use.unwrap_or(self.knowledge.durable_sequence);
         self.knowledge.evict(&self.config.limits, floor);
+        // Only look-ups rest on the cached events, so a slow read does not keep large ones in memory.
+        let floor = self.inbox.oldest_sequence().unwrap_or(self.knowledge.durable_sequence);
+        self.knowledge.evict_bytes(&self.config.limits, floor);
     }
 
     /// Hands the next commit to the store, unless one is in flight or it should wait. Returns whether it did.
@@ -423,6 +437,8 @@ impl Bus {
         let mut outbox = std::mem::take(&mut self.outbox);
         outbox.release(sequence, |output| self.is_withdrawn_delivery(output));
         self.outbox = outbox;
+        self.read_queue.held_bytes.retain(|barrier, _| *barrier > sequence);
+        self.weigh_services();
         if !commit.events.is_empty() {
             self.key_timers.on_committed(&commit);
             self.note_expiry(&commit);

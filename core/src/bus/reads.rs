@@ -6,7 +6,7 @@ use std::{
 };
 
 use super::{
-    Bus, ConnId, Output,
+    Bus, ConnId,
     existing::{Existing, existing},
     feed::LiveBuffer,
 };
@@ -94,14 +94,6 @@ impl Stream {
 }
 
 impl Bus {
-    pub(super) fn begin_read(&mut self, read: StoreRead, purpose: Purpose) -> u64 {
-        self.last_read_id += 1;
-        let id = self.last_read_id;
-        self.reads.insert(id, OpenRead { purpose, sequence: self.knowledge.durable_sequence });
-        self.outbox.push_now(Output::Read { id, read: Arc::new(read) });
-        id
-    }
-
     pub(super) fn on_read_done(&mut self, id: u64, page: Page) {
         // While the book is read after a start, the results of all other reads wait for it.
         if let Some(waiting) = &mut self.personal.deferred_reads
@@ -179,7 +171,7 @@ impl Bus {
             }
             other => panic!("a read of an instance was answered with {other:?}"),
         };
-        self.send(conn, frame);
+        self.send_page(conn, frame);
     }
 
     pub(super) fn handle_rebuild(&mut self, conn: ConnId, rebuild: Rebuild) {
@@ -292,7 +284,7 @@ impl Bus {
         if live_count > 0 {
             self.mark(marks::REBUILD_MEETS_LIVE);
         }
-        self.send(conn, Events { request, events, heads: Vec::new(), position, more });
+        self.send_page(conn, Events { request, events, heads: Vec::new(), position, more });
         if rebuilt_now {
             self.mark(marks::REBUILD_FINISHED);
             self.send(conn, Rebuilt { request, position });
@@ -359,10 +351,7 @@ fn fit_in_one_page<'a>(events: impl IntoIterator<Item = &'a Arc<Event>>, events_
     let (mut count, mut bytes) = (0, 0);
     for event in events {
         count += 1;
-        let Event { id, event_type, key, correlation, causation, source, data, attributes, .. } = &**event;
-        let causation = causation.as_ref().map_or("", |id| id.as_str());
-        let names = [id.as_str(), event_type.as_str(), key.as_str(), correlation.as_str(), causation, source.as_str()];
-        bytes += data.as_str().len() + names.into_iter().map(str::len).sum::<usize>() + attributes.bytes();
+        bytes += event.bytes();
     }
     count <= 1 || (count <= events_max && bytes <= PAGE_BYTES_MAX)
 }

@@ -17,6 +17,7 @@ use super::{
     existing::Existing,
     feed::LiveBuffer,
     line::{Line, Ticket},
+    memory::{LaneReads, PendingSize},
     moves::MoveVerdict,
     numbered::NumberedMap,
     probes::{Probe, ProbeSchedule},
@@ -31,7 +32,7 @@ use crate::{
     limits::{Limits, UNATTENDED_PENDING_MAX},
     names::{EventType, InstanceName, Key, Position, ServiceName, Version},
     sizes::RecordedSizes,
-    store::{KeyHead, LaneRecord, ServiceRecord, Taken},
+    store::{KeyHead, LaneRecord, ServiceRecord, Taken, UnhandledEvent},
     system_types::wildcard_for,
     time::Timestamp,
     unordered::Unordered,
@@ -65,8 +66,9 @@ pub(super) struct Service {
     pub(super) lanes: NumberedMap<Key, Box<Lane>>,
     /// Lanes without work whose owner is remembered.
     pub(super) idle: IdleLanes,
-    /// The number of events in the lanes' memory.
-    pub(super) pending: usize,
+    /// The size of the events in the lanes' memory.
+    pub(super) pending: PendingSize,
+    pub(super) lane_reads: LaneReads,
     /// The lanes that have read their one event again after a pause.
     pub(super) resumed: BTreeSet<Key>,
     pub(super) instances: BTreeMap<InstanceName, Instance>,
@@ -109,7 +111,8 @@ impl Service {
             outstanding: BTreeMap::new(),
             lanes: NumberedMap::new(),
             idle: IdleLanes::default(),
-            pending: 0,
+            pending: PendingSize::default(),
+            lane_reads: LaneReads::default(),
             resumed: BTreeSet::new(),
             instances: BTreeMap::new(),
             last_owner: None,
@@ -175,8 +178,11 @@ impl Service {
     }
 
     /// What is left of its window. Events that come again after a pause take none of it: they may do so for ever.
-    pub(super) fn room(&self, limits: &Limits) -> usize {
-        (self.window(limits) + self.resumed.len()).saturating_sub(self.pending)
+    pub(super) fn room(&self, limits: &Limits, is_memory_tight: bool) -> usize {
+        if self.is_window_heavy(limits, is_memory_tight) {
+            return 0;
+        }
+        (self.window(limits) + self.resumed.len()).saturating_sub(self.pending.events)
     }
 
     /// Drops the events beyond the window after the last instance has left. They are read again for the next instance.
@@ -198,8 +204,7 @@ impl Service {
         // Each entry after `loaded` stands for one event at the end of its lane.
         for key in self.outstanding.split_off(&self.loaded.next()).values() {
             let Some(lane) = self.lanes.existing_mut(key) else { continue };
-            lane.pending.pop_back();
-            self.pending -= 1;
+            lane.pop_last(&mut self.pending);
         }
         self.lanes.retain(|lane| !lane.is_drained());
         self.unowned.retain(|key| self.lanes.contains_key(key));
@@ -210,7 +215,7 @@ impl Service {
     pub(super) fn pending_max(&self, limits: &Limits) -> usize {
         let window = limits.service_pending_max;
         // Counting the lanes takes a walk over them.
-        if self.pending <= window { window } else { window + self.lanes_behind() * limits.lane_pending_max }
+        if self.pending.events <= window { window } else { window + self.lanes_behind() * limits.lane_pending_max }
     }
 
     /// Whether any lane waits in a line to be delivered.
@@ -294,6 +299,16 @@ pub(super) struct Pending {
     pub(super) attempts: u32,
     /// What a [move](super::moves) between types has decided about it. Without a move, it is delivered.
     pub(super) verdict: MoveVerdict,
+    /// What it counts for in the [budgets](super::memory). This stays as it is when a forgetting changes the event.
+    pub(super) bytes: usize,
+    /// Its lane has read it from the log, outside of the service's window.
+    pub(super) is_read_back: bool,
+}
+
+impl From<UnhandledEvent> for Pending {
+    fn from(UnhandledEvent { event, previous }: UnhandledEvent) -> Self {
+        Self { bytes: event.bytes(), event, previous, attempts: 0, verdict: MoveVerdict::Deliver, is_read_back: false }
+    }
 }
 
 /// The limits on a lane's open deliveries. This is not the service's window, which limits its events in memory.
@@ -332,6 +347,8 @@ pub(super) struct Lane {
     pub(super) owner: Option<InstanceName>,
     pub(super) epoch: u64,
     pub(super) pending: VecDeque<Pending>,
+    /// The bytes of `pending`.
+    pub(super) bytes: usize,
     pub(super) open: VecDeque<OpenDelivery>,
     /// The deadline of the first open delivery.
     pub(super) deadline: Option<Timestamp>,
@@ -366,6 +383,7 @@ pub(super) struct Lane {
 pub(super) struct LaneReading {
     pub(super) id: u64,
     pub(super) arriving: VecDeque<Pending>,
+    pub(super) arriving_bytes: usize,
     /// More events arrived than may be buffered, so the lane stays spilled.
     pub(super) overflowed: bool,
 }

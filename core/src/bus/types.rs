@@ -235,7 +235,7 @@ impl Bus {
         for instance in service.instances.values_mut() {
             instance.queue.clear();
         }
-        service.pending = 0;
+        service.pending = super::memory::PendingSize::default();
         service.resumed.clear();
         service.outstanding.clear();
         service.reading = None;

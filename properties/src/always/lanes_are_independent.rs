@@ -15,9 +15,9 @@
 //! * no credit: more events of the service are not done than the smallest credit of its instances;
 //! * the lane's owner may be away: not all of the service's instances are connected and ready, or one is being
 //!   replaced;
-//! * the service is catching up from the log: it has just started, its types changed, or its window was full, which
-//!   is small while it has no instance. It has certainly caught up when the last event of the whole log was delivered
-//!   to it.
+//! * the service is catching up from the log: it has just started, its types changed, or its window was full, by
+//!   events or by bytes. The window is small while it has no instance. It has certainly caught up when the last event of
+//!   the whole log was delivered to it.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -25,9 +25,9 @@ use std::{
 };
 
 use dacapo_core::{
-    Key, Limits, NodeName, Position, ServiceName, Timestamp,
+    Event, Key, Limits, NodeName, Position, ServiceName, Timestamp,
     digest::StableHasher,
-    limits::UNATTENDED_PENDING_MAX,
+    limits::{TIGHT_WINDOW_BYTES_MAX, UNATTENDED_PENDING_MAX, bytes_for},
     store::{Commit, LaneChange},
     trace::{Frame, Record, What},
     unordered::Unordered,
@@ -66,8 +66,9 @@ struct Waiting {
 /// What the log and the frames show of one service.
 #[derive(Debug, Clone, Default)]
 struct Service {
-    /// The events that the service has not done.
-    open: BTreeMap<Position, Key>,
+    /// The events that the service has not done: the key and the bytes of each.
+    open: BTreeMap<Position, (Key, usize)>,
+    open_bytes: usize,
     /// The number of `open` events in each lane.
     lanes: Unordered<Key, usize>,
     /// Lanes that wait after failures, or are parked.
@@ -208,7 +209,7 @@ impl LanesAreIndependent {
     /// Checks again whether anything holds back deliveries to a service.
     fn update_ready(&mut self, name: &ServiceName) {
         if let Some(service) = self.services.get_mut(name) {
-            service.caught_up &= service.open.len() < window(self.pending_max, &self.members, name);
+            service.caught_up &= service.fits(window(self.pending_max, &self.members, name));
             service.update_ready(self.members.settled_credit(name), self.submitted);
         }
     }
@@ -255,7 +256,7 @@ impl LanesAreIndependent {
             if !commit.services.iter().any(|record| record.name == *name) {
                 service.add_events(logged, commit, now, submitted);
             }
-            service.caught_up &= service.open.len() < window(pending_max, &self.members, name) && !logged.is_paused();
+            service.caught_up &= service.fits(window(pending_max, &self.members, name)) && !logged.is_paused();
             service.update_ready(self.members.settled_credit(name), submitted);
         }
     }
@@ -271,7 +272,7 @@ impl LanesAreIndependent {
         // A lane that is read from the log may run ahead of its service.
         let is_in_step = |it: &ServiceLog| it.behind(&event.key).is_none() && !it.is_paused();
         let is_live_delivery = deliver.token.attempt == 1 && log.service(&name).is_some_and(is_in_step);
-        let has_reached_log_end = event.position == log.end() && service.open.len() < self.pending_max;
+        let has_reached_log_end = event.position == log.end() && service.fits(self.pending_max);
         // A delivery that was decided before the shutdown began may still be sent.
         if is_live_delivery && has_reached_log_end && !self.draining {
             service.caught_up = true;
@@ -329,7 +330,7 @@ impl Service {
         for entry in log.entries() {
             let event = &entry.event;
             if known.takes(event) && known.done(event.position).is_none() {
-                service.add_open(event.position, event.key.clone());
+                service.add_open(event);
             }
         }
         let failed = known.lanes_behind().filter(|lane| lane.failures > 0 || lane.parked.is_some());
@@ -347,22 +348,29 @@ impl Service {
     fn add_events(&mut self, known: &ServiceLog, commit: &Commit, now: Moment, submitted: u64) {
         for event in commit.events.iter().filter(|event| known.takes(event) && known.done(event.position).is_none()) {
             let free = !self.lanes.contains_key(&event.key) && known.behind(&event.key).is_none();
-            self.add_open(event.position, event.key.clone());
+            self.add_open(event);
             if free && self.caught_up && !event.key.is_reserved() {
                 self.waiting.insert(event.position, Waiting { durable: now, since: submitted });
             }
         }
     }
 
-    fn add_open(&mut self, position: Position, key: Key) {
-        if self.open.insert(position, key.clone()).is_none() {
-            *self.lanes.entry(key).or_default() += 1;
+    /// Whether a window of so many events has room, however much other services hold.
+    fn fits(&self, window: usize) -> bool {
+        self.open.len() < window && self.open_bytes < bytes_for(window).min(TIGHT_WINDOW_BYTES_MAX)
+    }
+
+    fn add_open(&mut self, event: &Event) {
+        if self.open.insert(event.position, (event.key.clone(), event.bytes())).is_none() {
+            self.open_bytes += event.bytes();
+            *self.lanes.entry(event.key.clone()).or_default() += 1;
         }
     }
 
     fn remove_open(&mut self, position: Position) {
         self.waiting.remove(&position);
-        let Some(key) = self.open.remove(&position) else { return };
+        let Some((key, bytes)) = self.open.remove(&position) else { return };
+        self.open_bytes -= bytes;
         if let Some(left) = self.lanes.get_mut(&key) {
             *left -= 1;
             if *left == 0 {

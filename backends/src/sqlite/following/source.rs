@@ -17,7 +17,6 @@ use super::{
     wire::{Cursor, Head, Kind, Outcome, REPLY_BYTES_MAX, Request, Rows, Summary},
 };
 use crate::{
-    page::size_of_event,
     personal::ALL_VALUES,
     sqlite::{self, Snapshot, error, rows::row, schema},
 };
@@ -175,7 +174,7 @@ impl Reply<'_> {
         let mut added = Ok(());
         snapshot.events(&positions, |event| {
             last = event.position.0 as i64;
-            bytes += EVENT_BYTES + size_of_event(&event);
+            bytes += EVENT_BYTES + event.bytes();
             self.add_timer(&event);
             added = self.add_personal(&event);
             let has_room = bytes + self.rows.bytes() < self.bytes_max;

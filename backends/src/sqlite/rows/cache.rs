@@ -6,7 +6,7 @@ use dacapo_core::{Event, EventType, Key, Position, Version, store::StoreError, u
 use rusqlite::{Connection, OptionalExtension};
 
 use super::seal;
-use crate::{page::size_of_event, sqlite::error};
+use crate::sqlite::error;
 
 /// The most events that a connection caches. Instances and services ask for the same ones shortly after one another.
 const EVENTS_MAX: u64 = 1_024;
@@ -50,7 +50,7 @@ impl RowCache {
 
     /// Caches an event. It must have no personal values, since those may be forgotten at any time.
     pub(super) fn put_event(&mut self, event: &Arc<Event>) {
-        if size_of_event(event) <= EVENT_BYTES_MAX {
+        if event.bytes() <= EVENT_BYTES_MAX {
             self.events.insert(event.position.0 % EVENTS_MAX, Arc::clone(event));
         }
     }

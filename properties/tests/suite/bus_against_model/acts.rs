@@ -343,11 +343,13 @@ impl World {
             let index = usize::from(k).checked_rem(log.events().len())?;
             Some(log.events()[log.events().len() - 1 - index].clone())
         });
+        // With tiny limits, such an event fills a lane by its bytes, and two fill a service's window.
+        let data = if self.fresh.is_multiple_of(5) { Data::of(&"x".repeat(4 << 10)) } else { Data::of(&0) };
         NewEvent {
             correlation: cause.as_ref().map(|cause| cause.correlation.clone()),
             source: (*speaker == Speaker::Publisher).then(|| Source::of("customer")),
             causation: cause.map(|cause| cause.id.clone()),
-            ..NewEvent::new(EventId::of(format!("e{}", self.fresh)), event_type(choice.event_type), key, &0)
+            ..NewEvent::new(EventId::of(format!("e{}", self.fresh)), event_type(choice.event_type), key, data)
                 .with_expectation(match choice.demand {
                     Demand::Any => Expectation::Any,
                     Demand::Right => Expectation::Version(Version(head)),

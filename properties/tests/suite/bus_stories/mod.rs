@@ -12,6 +12,7 @@ mod edges;
 mod fairness;
 mod lanes;
 mod limits;
+mod memory;
 mod paired_calls;
 mod pauses;
 mod probes;
