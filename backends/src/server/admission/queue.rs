@@ -9,6 +9,10 @@ use dacapo_core::{
 pub(in crate::server) const FRAME: usize = 256;
 const EVENT: usize = 384;
 
+/// The most that a page of a stream counts for. It may have three times as much, and cannot be held back as a read can. An
+/// instance asks for four at once, for its view and for each read model, and they must fit beside its reads.
+const STREAM_PAGE_WEIGHT_MAX: usize = 1 << 20;
+
 /// The connection's queue has exceeded its limit, so the connection must be ended.
 #[derive(Debug, PartialEq, Eq)]
 #[non_exhaustive]
@@ -27,7 +31,12 @@ pub fn charge(queued: Option<usize>, weight: usize, bytes_max: usize) -> (usize,
 /// bounds their number. Otherwise a few large events would end the connection of an instance that does read them.
 #[inline]
 pub fn waiting_weight(frame: &FromBus) -> usize {
-    if matches!(frame, FromBus::Deliver(_)) { FRAME + EVENT } else { weight_of(frame) }
+    match frame {
+        FromBus::Deliver(_) => FRAME + EVENT,
+        // The page of a read names its key's head.
+        FromBus::Events(page) if page.heads.is_empty() => weight_of(frame).min(STREAM_PAGE_WEIGHT_MAX),
+        _ => weight_of(frame),
+    }
 }
 
 /// What a frame of `bytes` counts in a queue of size `queued` (`None` if empty). Returns `None` if it does not fit. An
