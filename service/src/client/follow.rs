@@ -9,7 +9,11 @@ use hyper::{
     StatusCode,
     header::{ACCEPT, CONTENT_TYPE, HeaderName, HeaderValue},
 };
-use tokio::{sync::mpsc, task::JoinSet, time::timeout};
+use tokio::{
+    sync::{OwnedSemaphorePermit, Semaphore, mpsc},
+    task::JoinSet,
+    time::timeout,
+};
 
 use super::{
     Client, ClientError, Place,
@@ -23,6 +27,9 @@ const SILENCE_MAX: Duration = Duration::from_secs(30);
 
 /// How many events are read ahead.
 const READ_AHEAD_MAX: usize = 128;
+
+/// The same, in bytes: several events of the largest size.
+const READ_AHEAD_BYTES_MAX: usize = 8 << 20;
 
 const LAST_EVENT_ID: HeaderName = HeaderName::from_static("last-event-id");
 
@@ -41,7 +48,8 @@ pub enum Followed {
 #[derive(Debug)]
 pub struct Follow {
     place: Place,
-    updates: mpsc::Receiver<Result<Update, ClientError>>,
+    /// Each with its share of the bytes that may be read ahead.
+    updates: mpsc::Receiver<(Result<Update, ClientError>, OwnedSemaphorePermit)>,
     _task: JoinSet<()>,
 }
 
@@ -68,9 +76,17 @@ impl Follow {
         let mut task = JoinSet::new();
         task.spawn(async move {
             let mut next = Ok(first);
+            let room = Arc::new(Semaphore::new(READ_AHEAD_BYTES_MAX));
             loop {
                 let is_last = next.is_err();
-                if sender.send(next).await.is_err() || is_last {
+                let bytes = match &next {
+                    Ok(Update { followed: Some(Followed::Event(event)), .. }) => {
+                        event.bytes().min(READ_AHEAD_BYTES_MAX)
+                    }
+                    _ => 0,
+                };
+                let Ok(share) = Arc::clone(&room).acquire_many_owned(bytes as u32).await else { return };
+                if sender.send((next, share)).await.is_err() || is_last {
                     return;
                 }
                 next = reader.next().await;
@@ -91,7 +107,7 @@ impl Follow {
     /// Cancel-safe: if the future is dropped, no event is lost.
     pub async fn next(&mut self) -> Option<Result<Followed, ClientError>> {
         loop {
-            match self.updates.recv().await? {
+            match self.updates.recv().await?.0 {
                 Ok(Update { place, followed }) => {
                     self.place = place;
                     if let Some(followed) = followed {

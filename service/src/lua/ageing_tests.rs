@@ -179,6 +179,25 @@ fn a_backlog_costs_the_same_whatever_the_past_and_grows_with_its_length() {
 }
 
 #[test]
+fn few_large_events_of_a_backlog_stay_in_memory_and_its_listeners_see_all() {
+    let data = dacapo_core::Data::of(&"x".repeat(256 << 10));
+    // The folds of two listeners meet at once with the first handler, and seldom with the second.
+    for (fold, versions) in [("1", 1..=120), ("folded % 7 + 1", 1..=2)] {
+        let fold = format!("local folded = value or 0 redis:set(key, folded + {fold})");
+        let mut rig = Rig::new(script(&fold, "redis:get(key)", false), "Noted", 0);
+        let heavy = |n| Event { data: data.clone(), ..event("Noted", "k", n, n) };
+        rig.log = (1..=120).map(heavy).map(Arc::new).collect();
+        rig.deliver(120);
+        let expected = rig.deliver(120);
+        for version in versions {
+            assert_eq!(rig.deliver(version), expected, "at {version}");
+            let held = rig.log.iter().filter(|event| Arc::strong_count(event) > 1).count();
+            assert!(held <= 16 + PAGE, "{held} events are held at {version}");
+        }
+    }
+}
+
+#[test]
 fn a_rebuild_handler_is_blamed_only_if_it_fails_in_the_order_of_the_log() {
     let flaws = |fold| {
         let mut rig = Rig::new(script(fold, "1", true), "Unheard", 3);

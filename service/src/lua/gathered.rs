@@ -25,6 +25,9 @@ use super::{
 /// This many recent events can be undone. A listener must see the state without its own event, and usually runs soon after it.
 const RECENT_MAX: usize = 1_024;
 
+/// The most bytes of those events. It is twice what the bus holds for a service, since the view may be ahead of deliveries.
+const RECENT_BYTES_MAX: usize = 64 << 20;
+
 /// For this many events, the counter values that their rebuild handlers found are saved. A listener that runs later than
 /// that takes a new number.
 const FOUND_MAX: usize = 65_536;
@@ -82,6 +85,7 @@ pub(super) struct GatheredView {
     pub(super) tables: Tables,
     position: Position,
     recent: VecDeque<Recent>,
+    recent_bytes: usize,
     /// What listeners wrote that no rebuild handler rebuilds. It exists only here, and lasts as long as the store.
     live: BTreeMap<String, Live>,
     /// Up to this position the log is being followed a second time, so what listeners wrote is newer than the log's values.
@@ -212,8 +216,13 @@ impl GatheredView {
             change.values.push((key, value));
         }
         if !before.is_empty() {
-            if self.recent.len() == RECENT_MAX {
-                self.recent.pop_front();
+            let bytes = event.bytes();
+            self.tables.count_written(bytes);
+            self.recent_bytes += bytes;
+            while (self.recent.len() == RECENT_MAX || self.recent_bytes > RECENT_BYTES_MAX)
+                && let Some(oldest) = self.recent.pop_front()
+            {
+                self.recent_bytes -= oldest.event.bytes();
             }
             let event = Arc::new(event.clone());
             self.recent.push_back(Recent { position: event.position, event, before, lacks_values: !keep_old });
@@ -244,6 +253,7 @@ impl GatheredView {
     /// Replaces the values of independent keys, and drops what is remembered of their events.
     pub(super) fn replace(&mut self, values: Writes) -> Change {
         self.recent.retain(|recent| !values.contains_key(recent.event.key.as_str()));
+        self.recent_bytes = self.recent.iter().map(|recent| recent.event.bytes()).sum();
         for (key, value) in &values {
             self.tables.set(key.clone(), value.clone());
         }

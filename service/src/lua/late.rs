@@ -4,11 +4,12 @@
 //! depends only on the backlog of later events:
 //!
 //! * Nothing is folded for a listener that neither writes nor reads a value which its event may have changed.
-//! * Otherwise the fold starts at a [milestone](Milestones) shortly before the event. The backlog is read once.
+//! * Otherwise the fold starts at a [milestone](Milestones) shortly before the event. The backlog is read once, and
+//!   what does not fit into memory is read again when it is needed.
 //! * The later events are folded for each listener, but only until the value equals that of the previous listener's fold there.
 
 use std::{
-    collections::VecDeque,
+    collections::{BTreeMap, VecDeque},
     sync::{Arc, Mutex, MutexGuard, PoisonError},
 };
 
@@ -21,8 +22,11 @@ use crate::service::{Context, Interrupt};
 /// The minimum number of events between two milestones.
 const MILESTONE_EVERY: u64 = 16;
 
-/// The most later events for a listener that reads its key. They are all held in memory.
+/// The most later events for a listener that reads its key. Each has an entry in memory.
 const BACKLOG_MAX: usize = 100_000;
+
+/// The bytes of those events that stay in memory. With two pages, the next listeners seldom wait for a read.
+const EVENT_BYTES_MAX: usize = 4 << 20;
 
 /// For this many later events, the value that they were applied to is remembered.
 const INPUTS_MAX: usize = 4_096;
@@ -97,14 +101,49 @@ struct Backlog {
     /// The events after `folded`, up to the version `read`.
     waiting: VecDeque<Waiting>,
     read: Version,
+    /// Those of the waiting events that are in memory.
+    events: BTreeMap<Version, Arc<Event>>,
+    event_bytes: usize,
+    /// The fold for the present listener, which is interrupted for each page that it reads.
+    unfinished: Option<Fold>,
     /// The value that the previous listener was shown. It includes the events up to `shown_up_to`.
     shown: KeyValue,
     shown_up_to: Version,
 }
 
+impl Backlog {
+    fn add(&mut self, event: &Arc<Event>) {
+        if event.version > self.read {
+            self.waiting.push_back(Waiting { version: event.version, input: None });
+        }
+        if self.events.insert(event.version, Arc::clone(event)).is_none() {
+            self.event_bytes += event.bytes();
+        }
+    }
+
+    /// Drops the latest events, since the next listener begins with the earliest.
+    fn drop_excess_events(&mut self) {
+        while self.event_bytes > EVENT_BYTES_MAX
+            && let Some((_, latest)) = self.events.pop_last()
+        {
+            self.event_bytes -= latest.bytes();
+        }
+    }
+}
+
+/// The value of a key with its events up to the version `through`, except that of the version `without`.
+#[derive(Debug, Clone)]
+struct Fold {
+    without: Version,
+    value: KeyValue,
+    through: Version,
+    /// The calls of rebuild handlers that it has cost.
+    calls: usize,
+}
+
 #[derive(Debug, Clone)]
 struct Waiting {
-    event: Arc<Event>,
+    version: Version,
     /// The value that this event was applied to. Folding on from it leads to what the previous listener was shown.
     input: Option<After>,
 }
@@ -155,49 +194,75 @@ impl LuaService {
         if backlog.folded >= event.version || backlog.read < version {
             *backlog = Backlog { base: value, folded: version, read: version, ..Backlog::default() };
         }
-        let reading = context.read_more(&event.key, &mut backlog.read, |next| {
-            backlog.waiting.push_back(Waiting { event: Arc::clone(next), input: None });
-        });
-        let earlier = backlog.waiting.partition_point(|next| next.event.version < event.version);
-        for next in backlog.waiting.drain(..earlier) {
-            self.fold_own(&mut backlog.base, &next.event);
-            backlog.folded = next.event.version;
+        // The inputs of a fold that was given up lead nowhere.
+        if backlog.unfinished.take_if(|fold| fold.without != event.version).is_some() {
+            backlog.waiting.iter_mut().for_each(|next| next.input = None);
         }
-        if backlog.waiting.len() > BACKLOG_MAX {
-            return Err(Interrupt::Failed(format!(
-                "the listener for {} uses the state of {}, and is more than {BACKLOG_MAX} events late; {ADVICE}",
-                event.event_type, event.key
-            )));
+        loop {
+            let lacking_after = self.fold_at_hand(backlog, event.version);
+            backlog.drop_excess_events();
+            if backlog.waiting.len() > BACKLOG_MAX {
+                return Err(Interrupt::Failed(format!(
+                    "the listener for {} uses the state of {}, and is more than {BACKLOG_MAX} events late; {ADVICE}",
+                    event.event_type, event.key
+                )));
+            }
+            let (mut cursor, mut has_read) = (lacking_after.unwrap_or(backlog.read), false);
+            let reading = context.read_more(&event.key, &mut cursor, |next| {
+                backlog.add(next);
+                has_read = true;
+            });
+            backlog.read = backlog.read.max(cursor);
+            if let Some(after) = lacking_after.filter(|after| *after < cursor) {
+                // An event that the log no longer shows has been skipped meanwhile.
+                let Backlog { waiting, events, .. } = backlog;
+                let is_gone = |next: &Waiting| {
+                    after < next.version && next.version <= cursor && !events.contains_key(&next.version)
+                };
+                waiting.retain(|next| !is_gone(next));
+            } else if !has_read {
+                reading?;
+                break;
+            }
         }
-        reading?;
-        if self.fold_later(backlog, event.version) > FOLDS_TO_WARN {
+        let fold = backlog.unfinished.take();
+        if fold.as_ref().is_some_and(|fold| fold.calls > FOLDS_TO_WARN) {
             self.warn_of_late_listener(event);
         }
+        backlog.shown = fold.map_or(backlog.base.clone(), |fold| fold.value);
+        backlog.shown_up_to = backlog.read;
         Ok(backlog.shown.clone())
     }
 
-    /// Folds the events after this version into `shown`. Returns how many it has folded.
-    fn fold_later(&self, backlog: &mut Backlog, version: Version) -> usize {
-        let index_after =
-            |waiting: &VecDeque<Waiting>, version| waiting.partition_point(|next| next.event.version <= version);
-        let mut value = backlog.base.clone();
-        let mut index = index_after(&backlog.waiting, version);
-        let mut folds = 0;
-        while let Some(next) = backlog.waiting.get_mut(index) {
+    /// Folds the events before the version `without` into the base, and the later ones into the unfinished fold. If it meets
+    /// an event that is not in memory, it returns the version before that one.
+    fn fold_at_hand(&self, backlog: &mut Backlog, without: Version) -> Option<Version> {
+        while let Some(&Waiting { version, .. }) = backlog.waiting.front().filter(|next| next.version < without) {
+            let Some(earlier) = backlog.events.remove(&version) else { return Some(Version(version.0 - 1)) };
+            backlog.event_bytes -= earlier.bytes();
+            backlog.waiting.pop_front();
+            self.fold_own(&mut backlog.base, &earlier);
+            backlog.folded = version;
+        }
+        let Backlog { base, waiting, events, shown, shown_up_to, unfinished, .. } = backlog;
+        // Earlier events may still come.
+        waiting.front()?;
+        let fold = unfinished.get_or_insert(Fold { without, value: base.clone(), through: without, calls: 0 });
+        loop {
+            let index = waiting.partition_point(|next| next.version <= fold.through);
+            let next = waiting.get_mut(index)?;
             // The previous listener's fold had the same value here, so its result holds for this one too.
-            if next.input.as_ref().is_some_and(|After(input)| *input == value) {
-                value.clone_from(&backlog.shown);
-                index = index_after(&backlog.waiting, backlog.shown_up_to);
+            if next.input.as_ref().is_some_and(|After(input)| *input == fold.value) {
+                (fold.value, fold.through) = (shown.clone(), *shown_up_to);
                 continue;
             }
-            let is_worth_keeping = index < INPUTS_MAX && !value.as_deref().is_some_and(is_large);
-            next.input = is_worth_keeping.then(|| After(value.clone()));
-            self.fold_own(&mut value, &next.event);
-            index += 1;
-            folds += 1;
+            let Some(later) = events.get(&next.version) else { return Some(Version(next.version.0 - 1)) };
+            let is_worth_keeping = index < INPUTS_MAX && !fold.value.as_deref().is_some_and(is_large);
+            next.input = is_worth_keeping.then(|| After(fold.value.clone()));
+            self.fold_own(&mut fold.value, later);
+            fold.through = next.version;
+            fold.calls += 1;
         }
-        (backlog.shown, backlog.shown_up_to) = (value, backlog.read);
-        folds
     }
 
     fn warn_of_late_listener(&self, Event { event_type, key, .. }: &Event) {

@@ -23,6 +23,9 @@ use super::{
 /// How many undo steps are kept. The fold is ahead of a listener by the key's open deliveries, which are rarely more than a few.
 pub(crate) const STEPS_MAX: usize = 64;
 
+/// The most bytes of the events in those steps. It is more than the bus sends of one key at once.
+const STEP_BYTES_MAX: usize = 4 << 20;
+
 /// One step of a fold: the event, and the value before it.
 #[derive(Debug, Clone)]
 pub(super) struct Step {
@@ -39,6 +42,10 @@ pub struct LuaState {
     /// The latest steps, oldest first. They are not part of the state, which does not depend on how it was reached.
     #[serde(skip)]
     steps: VecDeque<Step>,
+    #[serde(skip)]
+    step_bytes: usize,
+    #[serde(skip)]
+    has_dropped_steps: bool,
     #[serde(skip)]
     pub(super) milestones: Milestones,
     #[serde(skip)]
@@ -63,8 +70,12 @@ impl LuaState {
         if !is_needed && self.steps.is_empty() {
             return;
         }
-        if self.steps.len() == STEPS_MAX {
-            self.steps.pop_front();
+        self.step_bytes += event.bytes();
+        while (self.steps.len() == STEPS_MAX || self.step_bytes > STEP_BYTES_MAX)
+            && let Some(oldest) = self.steps.pop_front()
+        {
+            self.step_bytes -= oldest.event.bytes();
+            self.has_dropped_steps = true;
         }
         let before = Former::of(before, self.value.as_ref());
         self.steps.push_back(Step { event: Arc::new(event.clone()), before });
@@ -81,7 +92,7 @@ impl LuaState {
 
     /// Whether so many steps have followed this version that the value before it is no longer kept.
     pub(super) fn is_too_old(&self, version: Version) -> bool {
-        self.steps.len() == STEPS_MAX && self.steps.front().is_some_and(|oldest| version < oldest.event.version)
+        self.has_dropped_steps && self.steps.front().is_some_and(|oldest| version < oldest.event.version)
     }
 }
 

@@ -12,7 +12,7 @@ use std::{
 use dacapo_core::{Key, Version};
 use serde_json::Value;
 
-use super::store::{ROWS_IN_MEMORY_MAX, SavedRows};
+use super::store::{BYTES_IN_MEMORY_MAX, ROWS_IN_MEMORY_MAX, SavedRows};
 
 #[derive(Default)]
 pub(super) struct Tables {
@@ -27,6 +27,8 @@ pub(super) struct Tables {
     is_partial: bool,
     /// The number of rows that stayed in memory when the store last failed to keep up.
     unflushed_rows: usize,
+    /// The bytes of the events that have written values since the store was last waited for.
+    written_bytes: usize,
 }
 
 impl Tables {
@@ -108,12 +110,20 @@ impl Tables {
         self.values.len() + self.foreign.len() + self.versions.len()
     }
 
-    /// Drops the rows from memory if there are too many. Call it only when the store has been given every change.
+    /// Records that an event of this size has written values. It stands for their size, which would take a walk to find.
+    pub(super) fn count_written(&mut self, event_bytes: usize) {
+        self.written_bytes = self.written_bytes.saturating_add(event_bytes);
+    }
+
+    /// Drops the rows from memory if they are too many or too large. Call it only when the store has been given every change.
     pub(super) fn evict_if_full(&mut self) {
         let Some(saved) = &self.saved else { return };
-        if self.rows_in_memory() <= self.unflushed_rows + ROWS_IN_MEMORY_MAX {
+        if self.rows_in_memory() <= self.unflushed_rows + ROWS_IN_MEMORY_MAX
+            && self.written_bytes <= BYTES_IN_MEMORY_MAX
+        {
             return;
         }
+        self.written_bytes = 0;
         if saved.flush() {
             self.values.clear();
             self.foreign.clear();

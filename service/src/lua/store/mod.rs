@@ -22,7 +22,7 @@ use dacapo_core::{Event, Key, NameError, Position, Version};
 use serde_json::Value;
 
 pub(super) use self::{
-    saved::{ROWS_IN_MEMORY_MAX, ReadFailure, SavedRows},
+    saved::{BYTES_IN_MEMORY_MAX, ROWS_IN_MEMORY_MAX, ReadFailure, SavedRows},
     sqlite::Readable,
 };
 use crate::service::Checkpoint;

@@ -16,6 +16,9 @@ use super::{StoreError, writer::Writer};
 /// The most rows (values, versions and marks) that an instance holds in memory before it reads them from the file instead.
 pub(in crate::lua) const ROWS_IN_MEMORY_MAX: usize = 8_192;
 
+/// The same, in bytes. The instance then waits for the writer, so this bounds the writer's queue too.
+pub(in crate::lua) const BYTES_IN_MEMORY_MAX: usize = 32 << 20;
+
 /// Why the state store of a running instance could not be read.
 pub(in crate::lua) type ReadFailure = Arc<OnceLock<StoreError>>;
 

@@ -17,7 +17,7 @@ use serde_json::Value;
 
 use super::{
     Change, Opened, Snapshot, StoreError,
-    saved::{ROWS_IN_MEMORY_MAX, ReadFailure, SavedRows},
+    saved::{BYTES_IN_MEMORY_MAX, ROWS_IN_MEMORY_MAX, ReadFailure, SavedRows},
     scrub::{SPARE_TABLE, scrub},
     writer::{Backend, Writer},
 };
@@ -59,8 +59,10 @@ pub(in crate::lua) struct Readable {
 impl Readable {
     pub(in crate::lua) fn open(path: &Path, code: u32, failure: ReadFailure) -> Result<Self, StoreError> {
         let connection = connect(path, code)?;
-        let exceeds_limit = "SELECT EXISTS (SELECT 1 FROM state UNION ALL SELECT 1 FROM versions LIMIT 1 OFFSET ?1)";
-        let is_partial = connection.query_row(exceeds_limit, [ROWS_IN_MEMORY_MAX as i64], |row| row.get(0))?;
+        let exceeds_limit = "SELECT EXISTS (SELECT 1 FROM state UNION ALL SELECT 1 FROM versions LIMIT 1 OFFSET ?1)
+            OR (SELECT page_count * page_size FROM pragma_page_count, pragma_page_size) > ?2";
+        let limits = [ROWS_IN_MEMORY_MAX as i64, BYTES_IN_MEMORY_MAX as i64];
+        let is_partial = connection.query_row(exceeds_limit, limits, |row| row.get(0))?;
         Self::start(connection, is_partial, failure)
     }
 
