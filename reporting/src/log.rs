@@ -296,10 +296,10 @@ impl Log {
         // One match more than the page holds shows that there is a next page.
         let wanted = limit + 1;
         let mut events = Vec::new();
-        let mut scanned = 0;
+        let (mut scanned, mut bytes) = (0, 0);
         let mut last = None;
         let mut exhausted = false;
-        while !exhausted && events.len() < wanted && scanned < LOOKED_AT_MAX {
+        while !exhausted && events.len() < wanted && scanned < LOOKED_AT_MAX && bytes < PAYLOAD_BYTES_MAX {
             query.limit = if filter.terms.is_empty() { wanted } else { PAGE_EVENTS_MAX };
             let answer = self.ask(&query)?;
             scanned += answer.events.len();
@@ -312,7 +312,9 @@ impl Log {
             exhausted |= answer.events.last().is_some_and(|event| !within(&event));
             let is_match =
                 |event: &&Arc<Event>| within(event) && filter.matches(event, &outcomes.for_filter(event.position));
+            let earlier = events.len();
             events.extend(answer.events.iter().filter(is_match).cloned());
+            bytes += payload_bytes(&events[earlier..]);
         }
         let full = events.len() > limit;
         events.truncate(limit);

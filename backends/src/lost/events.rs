@@ -10,7 +10,6 @@ use std::{
 
 use dacapo_core::{
     Data, Event, EventId, Key, Position, Version, WallTime,
-    limits::PAGE_EVENTS_MAX,
     personal::{self, Change},
     store::{LookUp, Query, Reader, Recovered, StoreError},
     streams::{MOVED, Moved},
@@ -18,8 +17,11 @@ use dacapo_core::{
 };
 use serde_json::Value;
 
-use super::{Former, Scope, Summary, courier_of, kept::KeptSteps, keys, services};
+use super::{Former, Scope, Summary, courier_of, kept::KeptSteps, keys, payloads::without_payload, services};
 use crate::personal::list;
+
+/// A look-up returns these events and their causes whole, and each may have a megabyte.
+const LOOKED_UP_AT_ONCE: usize = 64;
 
 /// Where the former log's events go in the restored log.
 pub(super) struct Placement {
@@ -186,12 +188,12 @@ type Stored = (BTreeMap<EventId, Arc<Event>>, BTreeMap<Key, Version>);
 /// What the store has of these events, of their causes and of their keys.
 pub(super) fn look_up(store: &mut dyn Reader, events: &[Arc<Event>]) -> Result<Stored, StoreError> {
     let (mut stored, mut versions) = Stored::default();
-    for page in events.chunks(PAGE_EVENTS_MAX) {
+    for page in events.chunks(LOOKED_UP_AT_ONCE) {
         let ids: BTreeSet<_> = page.iter().flat_map(|it| it.causation.iter().chain([&it.id])).cloned().collect();
         let keys: BTreeSet<_> = page.iter().map(|event| event.key.clone()).collect();
         let request = LookUp { ids: Vec::from_iter(ids), heads: Vec::from_iter(keys), ..LookUp::default() };
         let found = store.look_up(&request)?;
-        stored.extend(found.ids);
+        stored.extend(found.ids.into_iter().map(|(id, event)| (id, without_payload(event))));
         versions.extend(found.heads.into_iter().map(|(key, head)| (key, head.version)));
     }
     Ok((stored, versions))

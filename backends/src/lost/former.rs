@@ -1,4 +1,5 @@
-//! The part of a former log after what it shares with the restored log. That part is held in memory.
+//! The part of a former log after what it shares with the restored log. That part is held in memory, without its
+//! large [payloads](super::payloads).
 
 use std::{collections::VecDeque, fmt, sync::Arc};
 
@@ -7,6 +8,7 @@ use dacapo_core::{
     store::{Query, Reader, ServiceRecord, StoreError},
 };
 
+use super::payloads::DroppedPayloads;
 use crate::copy::Source;
 
 /// Where lost events come from.
@@ -17,6 +19,7 @@ pub struct Former<'a> {
     pub(super) overlaps: bool,
     /// The events after `common`.
     pub(super) events: Vec<Arc<Event>>,
+    pub(super) payloads: DroppedPayloads<'a>,
     /// The number of positions after `common` that an export lacks.
     pub(super) gaps: u64,
     /// The latest term that the former log shows.
@@ -41,19 +44,33 @@ impl<'a> Former<'a> {
     ) -> Result<Self, StoreError> {
         let common = last_shared(store, restored)?;
         let (mut events, mut cursor) = (Vec::new(), Some(common));
+        let mut payloads = DroppedPayloads::default();
         while cursor.is_some() {
             let page = store.query(&Query { cursor, ..Query::default() })?;
-            events.extend(page.events);
+            events.extend(page.events.into_iter().map(|event| payloads.drop_from(event)));
             cursor = page.next;
         }
-        Ok(Self { common, overlaps: true, events, gaps: 0, term: store.current_term()?, store: Some(store), services })
+        Ok(Self {
+            common,
+            overlaps: true,
+            events,
+            payloads,
+            gaps: 0,
+            term: store.current_term()?,
+            store: Some(store),
+            services,
+        })
     }
 
-    /// Reads from exported events, whose positions ascend from 1 or later.
-    pub fn of_export(
-        exported: impl IntoIterator<Item = Result<Arc<Event>, StoreError>>,
+    /// Reads from exported events, whose positions ascend from 1 or later. `again` yields the same events once more.
+    /// Without it, as for a pipe, all payloads stay in memory.
+    pub fn of_export<Events: Iterator<Item = Result<Arc<Event>, StoreError>> + 'a>(
+        exported: Events,
+        again: Option<Events>,
         restored: &mut dyn Reader,
     ) -> Result<Self, StoreError> {
+        let mut payloads = DroppedPayloads::default();
+        payloads.export = again.map(|again| Box::new(again) as _);
         let (mut shared, mut events) = (None, Vec::new());
         let mut restored_page = VecDeque::<Arc<Event>>::new();
         for event in exported {
@@ -69,7 +86,7 @@ impl<'a> Former<'a> {
                     continue;
                 }
             }
-            events.push(event);
+            events.push(if payloads.export.is_some() { payloads.drop_from(event) } else { event });
         }
         let end = end_of(restored)?;
         let common = events.first().map_or(end, |first| end.min(Position(first.position.0 - 1)));
@@ -79,6 +96,7 @@ impl<'a> Former<'a> {
             gaps: events.last().map_or(0, |last| last.position.0 - common.0 - events.len() as u64),
             term: events.iter().filter_map(|event| term_of(event)).max().unwrap_or_default(),
             events,
+            payloads,
             store: None,
             services: Vec::new(),
         })
@@ -111,7 +129,7 @@ fn end_of(log: &mut dyn Reader) -> Result<Position, StoreError> {
     Ok(log.query(&Query { newest_first: true, limit: 1, ..Query::default() })?.read_at)
 }
 
-fn query_from(position: Position, limit: usize) -> Query {
+pub(super) fn query_from(position: Position, limit: usize) -> Query {
     Query { cursor: Some(Position(position.0 - 1)), limit, ..Query::default() }
 }
 

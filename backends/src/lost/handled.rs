@@ -14,6 +14,7 @@ use dacapo_core::{
 use super::{
     Former, Row, Rows, Scope, courier_of,
     events::{Placement, is_effect, position_named_by},
+    payloads::without_payload,
     services::{Service, service_of},
 };
 
@@ -101,7 +102,7 @@ fn open_events(store: &mut dyn Reader, service: &Service, placement: &Placement)
             _ => continue,
         }
         reads.extend(more.then_some(read));
-        open.extend(events.into_iter().map(|it| (it.event.position, it.event)));
+        open.extend(events.into_iter().map(|it| (it.event.position, without_payload(it.event))));
     }
     open.extend(placement.missing.iter().map(|event| (event.position, Arc::clone(event))));
     Ok(open)

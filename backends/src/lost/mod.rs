@@ -11,6 +11,7 @@
 //! | module | what lives there |
 //! |---|---|
 //! | `former` | reads the part of the former log after what both logs share |
+//! | `payloads` | keeps its large payloads out of memory |
 //! | `events` | decides which of its events come back, and at which positions |
 //! | `kept` | finds the steps that a repair does not undo |
 //! | `values` | protects the personal values of those events |
@@ -23,6 +24,7 @@ mod former;
 mod handled;
 mod kept;
 mod keys;
+mod payloads;
 mod services;
 #[cfg(test)]
 mod tests;
@@ -46,6 +48,7 @@ pub use self::{
     former::Former,
     keys::{may_have_causes_by_place, may_have_keys_by_place},
 };
+use self::{payloads::DroppedPayloads, values::Protection};
 
 /// A commit ends with the step that brings it to this many rows, or to `COMMIT_BYTES`.
 const COMMIT_ROWS: usize = 2_000;
@@ -114,18 +117,22 @@ pub fn bring_back(
     on_commit: &mut dyn FnMut(&Commit) -> bool,
 ) -> Result<Option<Summary>, StoreError> {
     let mut summary = Summary { position: recovered.position, gaps: former.gaps, ..Summary::default() };
-    let mut placed = events::place(store, recovered, former, scope, &mut summary)?;
-    values::protect(store, &mut placed.missing, former.store.is_none(), salts)?;
+    let placed = events::place(store, recovered, former, scope, &mut summary)?;
+    let mut protection = Protection::prepare(store, &placed.missing, former.store.is_none(), salts)?;
     let mut rows = Vec::new();
     let services = services::replay(store, recovered, former, &placed, &mut rows)?;
     summary.may_lack_types = services.iter().filter(|it| it.may_lack_types).map(|it| it.record.name.clone()).collect();
     summary.in_doubt = handled::carry_over(store, &services, former, (&placed, scope), &mut rows)?;
 
     let term = advance_term(store, recovered.term, former.term)?;
-    let commits = into_commits(&placed.missing, rows, recovered.position);
+    let commits = into_commits(&placed.missing, rows, recovered.position, &former.payloads);
     let last = commits.len() as u64;
     for (commit, sequence) in commits.into_iter().zip(1..) {
-        let commit = Commit { sequence, term, ..commit };
+        let mut commit = Commit { sequence, term, ..commit };
+        for event in &mut commit.events {
+            former.payloads.put_back(event, &mut former.store)?;
+        }
+        protection.apply(&mut commit.events);
         store.commit(&commit)?;
         summary.count(&commit);
         if !on_commit(&commit) && sequence < last {
@@ -187,7 +194,7 @@ fn advance_term(store: &mut dyn Store, mut term: Term, former: Term) -> Result<T
 }
 
 /// `end` is where the store's log ends. Rows up to there come first, and each other row follows the step with its position.
-fn into_commits(events: &[Arc<Event>], mut rows: Rows, end: Position) -> Vec<Commit> {
+fn into_commits(events: &[Arc<Event>], mut rows: Rows, end: Position, payloads: &DroppedPayloads<'_>) -> Vec<Commit> {
     rows.sort_by_key(|(position, _)| *position);
     let mut rows = VecDeque::from(rows);
     let (mut commits, mut commit, mut bytes) = (Vec::new(), Commit::default(), 0);
@@ -197,7 +204,7 @@ fn into_commits(events: &[Arc<Event>], mut rows: Rows, end: Position) -> Vec<Com
             Some((position, _)) if *position <= end => *position,
             _ => {
                 let Some(step) = steps.next() else { break };
-                bytes += step.iter().map(|event| event.bytes()).sum::<usize>();
+                bytes += step.iter().map(|event| payloads.whole_bytes(event)).sum::<usize>();
                 commit.events.extend_from_slice(step);
                 step[step.len() - 1].position
             }

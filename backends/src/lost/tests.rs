@@ -107,7 +107,10 @@ impl Log {
         let (recovered, services) = (self.store.recover()?, former.store.recover()?.services);
         let mut former = match origin {
             Origin::Store => Former::of_store(&mut former.store, services, &mut self.store)?,
-            Origin::Export => Former::of_export(former.events.iter().cloned().map(Ok), &mut self.store)?,
+            Origin::Export => {
+                let exported = former.events.iter().cloned().map(Ok);
+                Former::of_export(exported.clone(), Some(exported), &mut self.store)?
+            }
         };
         bring_back(&mut self.store, &recovered, &mut former, (scope, Salts::default()), &mut |_| false)
     }
@@ -115,6 +118,25 @@ impl Log {
     fn waiting(&mut self) -> Vec<String> {
         let page = self.store.read(&NextTimers::read(WallTime(1 << 40), 0)).unwrap();
         NextTimers::answered_by(page).unwrap().iter().map(|event| event.key.to_string()).collect()
+    }
+}
+
+#[test]
+fn large_payloads_are_not_held_and_come_back_in_commits_of_bounded_size() {
+    for origin in [Origin::Store, Origin::Export] {
+        let (mut log, mut former) = (Log::backup(), Log::former());
+        for letter in ["a", "b", "c", "d", "e", "f"] {
+            former.append(former.draft("Stored", "document", &letter.repeat(1_000_000).into()));
+        }
+        let read = Former::of_store(&mut former.store, Vec::new(), &mut log.store).unwrap();
+        assert!(read.events.iter().map(|event| event.bytes()).sum::<usize>() < 10_000);
+        drop(read);
+        assert_eq!(log.bring_back(&mut former, origin, Scope::Everything).unwrap(), None, "{origin:?}");
+        assert_eq!(log.bring_back(&mut former, origin, Scope::Everything).unwrap().unwrap().events, 1);
+        for event in &former.events {
+            let restored = log.store.query(&former::query_from(event.position, 1)).unwrap().events;
+            assert!(restored[0] == *event, "{origin:?} at {}", event.position);
+        }
     }
 }
 
@@ -297,7 +319,7 @@ fn from_an_export_a_new_courier_takes_its_open_calls_and_another_new_service_is_
     log.register("mails", "Due");
     log.handle("billing", &due, CALL, &json!({ "call": { "request": { "path": "/charges" } } }));
     let recovered = restored.recover().unwrap();
-    let mut former = Former::of_export(log.events.into_iter().map(Ok), &mut restored).unwrap();
+    let mut former = Former::of_export(log.events.into_iter().map(Ok), None, &mut restored).unwrap();
     let how = (Scope::Everything, Salts::default());
     let summary = bring_back(&mut restored, &recovered, &mut former, how, &mut |_| true).unwrap().unwrap();
     assert_eq!(summary.may_lack_types, [ServiceName::of("mails")]);

@@ -9,7 +9,7 @@ mod source;
 
 use std::{collections::BTreeSet, fmt::Write as _, sync::Arc, time::Duration};
 
-use dacapo_core::{Event, EventId, Position, WallTime, store::Query};
+use dacapo_core::{Data, Event, EventId, Position, WallTime, bookkeeping::REQUEST_ANSWERED, store::Query};
 use dacapo_picture::{calendar, words::count};
 use dacapo_reporting::{
     filter::{EventOutcomes, Filter},
@@ -55,11 +55,11 @@ async fn show(terminal: &Terminal, arguments: &EventsArguments, filter: Filter) 
     // With `--limit` or `--tree`, events are collected first. All others are printed as they are read, after `read_at`.
     let (events, read_at) = match arguments.limit {
         Some(limit) => read_newest(&mut source, &filter, &query, limit as usize).await?,
-        None if arguments.tree => read_all(&mut source, &filter, &query).await?,
+        None if arguments.tree => read_tree(terminal, &mut source, &filter, &query).await?,
         None => (Vec::new(), Position::ZERO),
     };
     if arguments.tree {
-        if terminal.is_json() {
+        if arguments.limit.is_some() {
             for event in &events {
                 terminal.object("event", &**event);
             }
@@ -188,13 +188,25 @@ async fn graph(events: &[Arc<Event>], source: &mut Source) -> anyhow::Result<Gra
     Ok(Graph::of(events, &elsewhere))
 }
 
-/// All matching events, and the end of the log.
-async fn read_all(source: &mut Source, filter: &Filter, query: &Query) -> anyhow::Result<(Vec<Arc<Event>>, Position)> {
+/// All matching events, and the end of the log. With `--json` they are printed here, since they lose the data that a tree
+/// does not show.
+async fn read_tree(
+    terminal: &Terminal,
+    source: &mut Source,
+    filter: &Filter,
+    query: &Query,
+) -> anyhow::Result<(Vec<Arc<Event>>, Position)> {
     let mut query = query.clone();
     let mut found = Vec::new();
     loop {
         let page = source.read_matching(&query, filter).await?;
-        found.extend(page.events);
+        for mut event in page.events {
+            terminal.object("event", &*event);
+            if event.event_type.as_str() != REQUEST_ANSWERED {
+                Arc::make_mut(&mut event).data = Data::null();
+            }
+            found.push(event);
+        }
         match page.next {
             Some(next) => query.cursor = Some(next),
             None => return Ok((found, page.read_at)),

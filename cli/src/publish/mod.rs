@@ -14,7 +14,7 @@ use std::{
     fs::File,
     io::{self, IsTerminal as _, Read},
     path::PathBuf,
-    sync::mpsc::{self, Receiver, RecvTimeoutError},
+    sync::mpsc::{self, Receiver, RecvTimeoutError, Sender},
     thread,
     time::Duration,
 };
@@ -43,6 +43,9 @@ use crate::client::ClientArguments;
 const BATCH_EVENTS: usize = 500;
 const BATCH_BYTES: usize = 1 << 20;
 const LINGER: Duration = Duration::from_millis(20);
+
+/// The reader waits while this many bytes of its lines are not sent. That is enough to parse the next batch meanwhile.
+const READ_AHEAD_BYTES_MAX: usize = 8 * BATCH_BYTES;
 
 const PROGRESS_EVERY: Duration = Duration::from_secs(2);
 
@@ -133,10 +136,19 @@ fn open_input(arguments: &PublishArguments) -> anyhow::Result<Box<dyn Read + Sen
     }
 }
 
+/// The ends of the channels to the thread that reads the input.
+struct ReadAhead {
+    lines: Receiver<Result<Line, String>>,
+    /// Takes the bytes of each batch that has been sent.
+    sent: Sender<usize>,
+}
+
 /// Parses the lines up to the first bad one, and yields their events. This runs on a thread, because a pipe may block.
-fn spawn_reader(input: Box<dyn Read + Send>, source: Source) -> Receiver<Result<Line, String>> {
-    let (sender, receiver) = mpsc::sync_channel(BATCH_EVENTS);
+fn spawn_reader(input: Box<dyn Read + Send>, source: Source) -> ReadAhead {
+    let (sender, lines) = mpsc::sync_channel(BATCH_EVENTS);
+    let (sent, sent_batches) = mpsc::channel::<usize>();
     thread::spawn(move || {
+        let mut unsent_bytes = 0;
         let mut order = OrderChecker::default();
         // `ordinal` does not count empty lines, so that they change no id.
         for (ordinal, (number, text)) in (1..).zip(Lines::of(input)) {
@@ -147,19 +159,24 @@ fn spawn_reader(input: Box<dyn Read + Send>, source: Source) -> Receiver<Result<
                 Ok(line)
             });
             let is_bad = parsed.is_err();
+            unsent_bytes += parsed.as_ref().map_or(0, |line| line.bytes);
             if sender.send(parsed.map_err(|why| format!("line {number}: {why}"))).is_err() || is_bad {
                 return;
             }
+            while unsent_bytes > READ_AHEAD_BYTES_MAX {
+                let Ok(bytes) = sent_batches.recv() else { return };
+                unsent_bytes -= bytes;
+            }
         }
     });
-    receiver
+    ReadAhead { lines, sent }
 }
 
 /// Sends the lines in batches, until the input ends, a line is bad, or the user interrupts.
 fn send_all(
     publisher: &mut Publisher<'_>,
     terminal: &Terminal,
-    events: &Receiver<Result<Line, String>>,
+    input: &ReadAhead,
     mut call_warning: CallWarning,
 ) -> anyhow::Result<Exit> {
     let interrupt = Interrupt::listen()?;
@@ -169,7 +186,7 @@ fn send_all(
         // The result to return once this batch is sent, if it is the last.
         let mut end = None;
         while batch.len() < BATCH_EVENTS && bytes < BATCH_BYTES && end.is_none() {
-            match events.recv_timeout(LINGER) {
+            match input.lines.recv_timeout(LINGER) {
                 Ok(Ok(line)) => {
                     bytes += line.bytes;
                     batch.push(line);
@@ -181,6 +198,10 @@ fn send_all(
         }
         call_warning.before_batch(terminal, &batch);
         publisher.send(&batch)?;
+        if bytes > 0 {
+            // The reader may have ended.
+            let _ = input.sent.send(bytes);
+        }
         if let Some(end) = end {
             return end;
         }

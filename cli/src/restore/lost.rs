@@ -153,9 +153,13 @@ fn bring_back(
     // `from` is either the former store or an export, for which `source` is `None`.
     let mut source =
         if is_store(from) { Some(open_former(from).map_err(|error| unreadable(from, error))?) } else { None };
+    let is_export = source.is_none();
     let mut former = match &mut source {
         Some(source) => Former::of_source(source, store).map_err(|error| unreadable(from, error))?,
-        None => Former::of_export(read_export(from)?, store)?,
+        None => {
+            let again = from.is_file().then(|| read_export(from)).transpose()?;
+            Former::of_export(read_export(from)?, again, store)?
+        }
     };
     let scope = if arguments.redeliver { Scope::Repair } else { Scope::Everything };
     let interrupt = Interrupt::listen().map_err(|error| StoreError::Io(error.to_string()))?;
@@ -178,7 +182,7 @@ fn bring_back(
     // Dacapo 0.4.0 and earlier derived an idempotency key *by place*: from the index of the call, or of its cause, in a step.
     let left_out_calls_may_change = summary.causes_by_place > 0 && summary.calls_left_out > 0;
     let mut keys_may_change = summary.keys_by_place > 0 || left_out_calls_may_change;
-    if source.is_none() {
+    if is_export {
         terminal.aside("note: an export may end before the former log did; what came after its last line stays lost");
         keys_may_change |=
             lost::may_have_keys_by_place(store, &services)? || lost::may_have_causes_by_place(store, &services)?;

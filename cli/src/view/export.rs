@@ -1,6 +1,7 @@
 //! `dacapo export`: a run, a selection of events, or the workflows of a log as one file.
 
 use std::{
+    io::{BufWriter, Write as _},
     path::{Path, PathBuf},
     sync::Arc,
 };
@@ -37,6 +38,9 @@ use crate::{
 
 /// At most this many events go into one file. Beyond that, the user must narrow the filter.
 const EVENTS_MAX: usize = 20_000;
+/// The most bytes of the events in a file that is rendered in memory. JSON Lines of a store are not.
+const BYTES_MAX: usize = 128 << 20;
+const NARROWER: &str = "use a narrower filter, such as corr:… or key:…";
 /// How many events are read with one query.
 const PAGE: usize = 1_000;
 
@@ -85,15 +89,16 @@ pub(crate) fn run(terminal: &Terminal, arguments: &ExportArguments) -> anyhow::R
     }
     let path = locate(&arguments.what)?;
     let bytes = match format {
-        _ if arguments.map || is_variants => of_workflows(terminal, &path, arguments, format)?.into_bytes(),
-        Some(format) => render(terminal, &path, arguments, format)?.into_bytes(),
-        None => read_packets(&path, arguments)?,
+        _ if arguments.map || is_variants => {
+            write_whole(&path, arguments, of_workflows(terminal, &path, arguments, format)?)?
+        }
+        Some(Format::JsonLines) if !Run::is_at(&path) => write_lines(terminal, &path, arguments)?,
+        Some(format) => write_whole(&path, arguments, render(terminal, &path, arguments, format)?)?,
+        None => write_whole(&path, arguments, read_packets(&path, arguments)?)?,
     };
-    files::write_like(&path, &arguments.output, &bytes)
-        .with_context(|| format!("cannot write {}", arguments.output.display()))?;
     let file = arguments.output.display().to_string();
-    terminal.object("exported", &serde_json::json!({ "file": file, "bytes": bytes.len() }));
-    terminal.line(format_args!("{file}, {} bytes", bytes.len()));
+    terminal.object("exported", &serde_json::json!({ "file": file, "bytes": bytes }));
+    terminal.line(format_args!("{file}, {bytes} bytes"));
     Ok(Exit::Passed)
 }
 
@@ -123,10 +128,7 @@ fn render(terminal: &Terminal, path: &Path, arguments: &ExportArguments, format:
             of_log(terminal, Log::of_run(&run)?.showing(Requests::Withheld), arguments, format)
         }
     } else {
-        let log = Log::open(path)
-            .map_err(|error| Usage::error(store::cli_error(error).to_string()))?
-            .showing(Requests::Withheld);
-        of_log(terminal, log, arguments, format)
+        of_log(terminal, open_store(path)?, arguments, format)
     }
 }
 
@@ -137,7 +139,7 @@ fn of_workflows(
     arguments: &ExportArguments,
     format: Option<Format>,
 ) -> anyhow::Result<String> {
-    let filter = Filter::parse(&arguments.filter).map_err(|error| Usage::error(error.to_string()))?;
+    let filter = parse_filter(arguments)?;
     if !Workflows::can_take(&filter) {
         return Err(Usage::error(
             "workflows and their map are of a span of the log; filter only with after: and before:",
@@ -227,30 +229,93 @@ fn of_run(run: &Run, arguments: &ExportArguments, format: Format) -> anyhow::Res
     })
 }
 
-/// Renders the events of a store, or of a run's log, that match the filter.
-fn of_log(terminal: &Terminal, mut log: Log, arguments: &ExportArguments, format: Format) -> anyhow::Result<String> {
-    let filter = Filter::parse(&arguments.filter).map_err(|error| Usage::error(error.to_string()))?;
-    if let Some(beyond) = log.beyond_end(&filter)? {
+fn open_store(path: &Path) -> anyhow::Result<Log> {
+    let log = Log::open(path).map_err(|error| Usage::error(store::cli_error(error).to_string()))?;
+    Ok(log.showing(Requests::Withheld))
+}
+
+fn parse_filter(arguments: &ExportArguments) -> anyhow::Result<Filter> {
+    Filter::parse(&arguments.filter).map_err(|error| Usage::error(error.to_string()))
+}
+
+/// Passes the first `events_max` events that match the filter to `take`, oldest first. Returns how many they were.
+fn for_each_match(
+    log: &mut Log,
+    filter: &Filter,
+    events_max: usize,
+    mut take: impl FnMut(Arc<Event>) -> anyhow::Result<()>,
+) -> anyhow::Result<usize> {
+    let (mut anchor, mut count) = (Some(Anchor::Oldest), 0);
+    while let Some(from) = anchor.filter(|_| count < events_max) {
+        let page = log.page(filter, from, PAGE).map_err(|error| Usage::error(error.to_string()))?;
+        for event in page.events.into_iter().rev().take(events_max - count) {
+            take(event)?;
+            count += 1;
+        }
+        anchor = page.newer.map(Anchor::After);
+    }
+    Ok(count)
+}
+
+/// Passes all events that match the filter to `take`, unless they are too many for one file. Returns how many they were.
+fn select(
+    terminal: &Terminal,
+    log: &mut Log,
+    filter: &Filter,
+    take: impl FnMut(Arc<Event>) -> anyhow::Result<()>,
+) -> anyhow::Result<usize> {
+    if let Some(beyond) = log.beyond_end(filter)? {
         return Err(Usage::error(beyond.to_string()));
     }
-    let mut events: Vec<Arc<Event>> = Vec::new();
-    let mut anchor = Anchor::Oldest;
-    loop {
-        let page = log.page(&filter, anchor, PAGE).map_err(|error| Usage::error(error.to_string()))?;
-        events.extend(page.events.into_iter().rev());
-        match page.newer {
-            Some(position) if events.len() < EVENTS_MAX => anchor = Anchor::After(position),
-            Some(_) => {
-                return Err(Usage::error(format!(
-                    "more than {EVENTS_MAX} events match; use a narrower filter, such as corr:… or key:…"
-                )));
-            }
-            None => break,
-        }
+    let count = for_each_match(log, filter, EVENTS_MAX + 1, take)?;
+    if count > EVENTS_MAX {
+        return Err(Usage::error(format!("more than {EVENTS_MAX} events match; {NARROWER}")));
     }
-    if events.is_empty() {
+    if count == 0 {
         terminal.note("no event matches, so the file shows none; the beginning of an id needs a * behind it");
     }
+    Ok(count)
+}
+
+/// Writes a store's events as JSON Lines, without holding them in memory. Returns the size of the file.
+fn write_lines(terminal: &Terminal, path: &Path, arguments: &ExportArguments) -> anyhow::Result<usize> {
+    let (mut log, filter) = (open_store(path)?, parse_filter(arguments)?);
+    // They are counted first, so that a refusal leaves an existing file as it is.
+    let count = select(terminal, &mut log, &filter, |_| Ok(()))?;
+    let failure = || cannot_write(arguments);
+    let mut file = BufWriter::new(location::create_like(path, &arguments.output).with_context(failure)?);
+    let mut bytes = 0;
+    for_each_match(&mut log, &filter, count, |event| {
+        let line = lines::events(&[event]);
+        bytes += line.len();
+        file.write_all(line.as_bytes()).with_context(failure)
+    })?;
+    file.flush().with_context(failure)?;
+    Ok(bytes)
+}
+
+fn write_whole(path: &Path, arguments: &ExportArguments, content: impl AsRef<[u8]>) -> anyhow::Result<usize> {
+    files::write_like(path, &arguments.output, &content).with_context(|| cannot_write(arguments))?;
+    Ok(content.as_ref().len())
+}
+
+fn cannot_write(arguments: &ExportArguments) -> String {
+    format!("cannot write {}", arguments.output.display())
+}
+
+/// Renders the events of a store, or of a run's log, that match the filter.
+fn of_log(terminal: &Terminal, mut log: Log, arguments: &ExportArguments, format: Format) -> anyhow::Result<String> {
+    let filter = parse_filter(arguments)?;
+    let (mut events, mut bytes) = (Vec::new(), 0);
+    select(terminal, &mut log, &filter, |event| {
+        bytes += event.bytes();
+        events.push(event);
+        if bytes > BYTES_MAX {
+            let mib = BYTES_MAX >> 20;
+            return Err(Usage::error(format!("the events that match have more than {mib} MiB; {NARROWER}")));
+        }
+        Ok(())
+    })?;
     if format == Format::JsonLines {
         return Ok(lines::events(&events));
     }

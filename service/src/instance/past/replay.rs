@@ -25,6 +25,15 @@ const COPIES_MAX: usize = 65_536;
 /// Besides a key's latest state, a copy is cached at every multiple of this version: a decision may have read an older one.
 const COPY_EVERY: u64 = 64;
 
+/// The bytes that copies may hold of large events. Beyond that the oldest copies are dropped.
+const COPY_BYTES_MAX: usize = 128 << 20;
+
+/// A copy is taken to hold the events that it has folded, up to this many bytes. A script's state keeps that much for undoing.
+const BYTES_PER_COPY_MAX: usize = 4 << 20;
+
+/// Events up to this size are bounded by the number of copies alone.
+const SMALL_EVENT_BYTES_MAX: usize = 2 << 10;
+
 /// Whether personal values of an event were replaced by placeholders.
 pub(super) fn is_forgotten(event: &Event) -> bool {
     event.attributes.get(FORGOTTEN).is_some()
@@ -37,8 +46,16 @@ struct History {
     /// The key has no other events up to here.
     known_through: Position,
     /// Cached copies of the key's state, by version.
-    copies: BTreeMap<Version, Entry>,
+    copies: BTreeMap<Version, StateCopy>,
     has_forgotten: bool,
+}
+
+struct StateCopy {
+    entry: Entry,
+    /// What it counts for in [`COPY_BYTES_MAX`].
+    bytes: usize,
+    /// Its place in [`Replay::large_copies`].
+    number: u64,
 }
 
 pub(super) struct Replay<'a> {
@@ -46,6 +63,10 @@ pub(super) struct Replay<'a> {
     log: &'a mut dyn Reader,
     histories: BTreeMap<Key, History>,
     copy_count: usize,
+    copies_made: u64,
+    /// The copies that have folded large events, the oldest first, and the sum of their bytes.
+    large_copies: BTreeMap<u64, (Key, Version)>,
+    copy_bytes: usize,
     /// The events for the view that were read ahead, and the position up to which the log was read for them.
     ahead: VecDeque<Arc<Event>>,
     ahead_through: Position,
@@ -72,6 +93,9 @@ impl<'a> Replay<'a> {
             log,
             histories: BTreeMap::new(),
             copy_count: 0,
+            copies_made: 0,
+            large_copies: BTreeMap::new(),
+            copy_bytes: 0,
             ahead: VecDeque::new(),
             ahead_through: Position::ZERO,
             followed: Position::ZERO,
@@ -142,38 +166,62 @@ impl<'a> Replay<'a> {
     /// Drops the cached histories if there are too many. Call it between two decisions.
     pub(super) fn trim_cache(&mut self) {
         if self.copy_count + self.histories.len() > COPIES_MAX {
-            (self.copy_count, self.histories) = Default::default();
+            (self.copy_count, self.histories, self.large_copies, self.copy_bytes) = Default::default();
         }
     }
 
     /// Loads the state of a key as of a version into the instance, which must not have that state yet.
     pub(super) fn load_state(&mut self, key: &Key, version: Version) -> Result<(), StoreError> {
-        let mut history = self.histories.remove(key).unwrap_or_default();
-        self.copy_count -= history.copies.len();
-        let mut after = Version::ZERO;
-        if let Some((copied, copy)) = history.copies.range(..=version).next_back() {
-            self.instance.states.restore(key, copy.clone());
-            after = *copied;
+        let (mut after, mut bytes) = (Version::ZERO, 0);
+        if let Some((copied, copy)) = self.histories.get(key).and_then(|it| it.copies.range(..=version).next_back()) {
+            self.instance.states.restore(key, copy.entry.clone());
+            (after, bytes) = (*copied, copy.bytes);
         }
         // A copy that was kept only for being the latest is replaced by the one that is made below.
         if after < version && !after.0.is_multiple_of(COPY_EVERY) {
-            history.copies.remove(&after);
+            self.drop_copy(key, after);
         }
         while after < version {
             for event in self.page(key, after, version)? {
                 after = event.version;
                 if self.takes(&event) {
                     self.instance.apply(&event, How::Hydrated);
+                    bytes = BYTES_PER_COPY_MAX.min(bytes + event.bytes().saturating_sub(SMALL_EVENT_BYTES_MAX));
                 }
                 if after == version || after.0.is_multiple_of(COPY_EVERY) {
-                    history.copies.insert(after, self.instance.states.get_or_create(key).clone());
+                    self.keep_copy(key, after, bytes);
                 }
             }
         }
         self.instance.states.record_head(key, version, self.instance.view.position, Moment::default());
-        self.copy_count += history.copies.len();
-        self.histories.insert(key.clone(), history);
         Ok(())
+    }
+
+    /// Caches the instance's state of a key, which has no copy at this version.
+    fn keep_copy(&mut self, key: &Key, version: Version, bytes: usize) {
+        self.copies_made += 1;
+        let copy =
+            StateCopy { entry: self.instance.states.get_or_create(key).clone(), bytes, number: self.copies_made };
+        self.histories.entry(key.clone()).or_default().copies.insert(version, copy);
+        self.copy_count += 1;
+        if bytes > 0 {
+            self.large_copies.insert(self.copies_made, (key.clone(), version));
+            self.copy_bytes += bytes;
+        }
+        while self.copy_bytes > COPY_BYTES_MAX
+            && let Some((_, (key, version))) = self.large_copies.pop_first()
+        {
+            self.drop_copy(&key, version);
+        }
+    }
+
+    fn drop_copy(&mut self, key: &Key, version: Version) {
+        let Some(copy) = self.histories.get_mut(key).and_then(|history| history.copies.remove(&version)) else {
+            return;
+        };
+        self.copy_count -= 1;
+        self.copy_bytes -= copy.bytes;
+        self.large_copies.remove(&copy.number);
     }
 
     /// Gives the instance the events of a key up to a version.

@@ -46,7 +46,7 @@ pub(super) fn bring_back(
 fn run_once(store: &mut dyn Store, former: &mut dyn Store, how: BringsBack) -> Result<Vec<Commit>, StoreError> {
     let recovered = store.recover()?;
     let mut former = if how == BringsBack::Export {
-        Former::of_export(export(former)?.into_iter().map(Ok), store)?
+        Former::of_export(export(former)?.into_iter().map(Ok), None, store)?
     } else {
         let services = former.recover()?.services;
         Former::of_store(former, services, store)?
