@@ -41,8 +41,19 @@ local function renew(key, reads)
   bus:schedule("Echo", key, { balance = account_of(key).balance }, { after = 86400 })
 end
 
+local function total_of(count, is_unguarded)
+  local total = 0
+  for n = 0, count - 1 do
+    local key = "k-" .. n
+    local account = is_unguarded and redis:get_unguarded(key) or account_of(key)
+    total = total + account.balance
+  end
+  return total
+end
+
 -- Returns why the order is refused, if it is.
 local function carry_out(order)
+  if order.totals then return bus:send("Stated", "statements", true, nil, { balance = total_of(order.totals, order.unguarded) }) end
   if order.counts then return bus:send("Stated", "statements", true, nil, { events = #bus:query(order.account) }) end
   if order.renews then return renew(order.account, order.renews) end
   local account = order.unguarded and redis:get_unguarded(order.account) or account_of(order.account)
@@ -87,6 +98,8 @@ bus:add_event_listener("Answered", function(_, key, _, outcome)
 end)
 
 bus:add_route("/state/{key}", GET, function(_, _, args) return HTTP_OK, guarded(args.key) end)
+
+bus:add_route("/total/{count}", GET, function(_, _, args) return HTTP_OK, { total = total_of(tonumber(args.count)) } end)
 
 bus:add_route("/decide", POST, function(_, _, _, order)
   local refusal = carry_out(order)

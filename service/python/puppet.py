@@ -11,7 +11,7 @@ import time
 from pathlib import Path
 from typing import Any
 
-from dacapo import Appended, Bus, BusError, Change, Declined, Event, Fixture, Forgotten, NewEvent, Outcome, Request, Service, Step, Tick, exact
+from dacapo import Appended, Bus, BusError, Change, Declined, Event, Fixture, Forgotten, NewEvent, Outcome, Request, Service, Step, Tick, Unanswered, exact
 
 Line = dict[str, Any]
 
@@ -21,7 +21,7 @@ OPTIONS: Line = {"tls": TLS, "timeout": SETTINGS.get("timeout", 30), "numbers": 
 
 accounts: Service[Line] = Service(
     SETTINGS.get("name", "accounts"),
-    lambda: {"balance": 0, "name": ""},
+    lambda: {"balance": 0, "name": ""} | ({"lock": threading.Lock()} if "uncopyable" in SETTINGS else {}),
     health_at=f"127.0.0.1:{SETTINGS['port']}" if "port" in SETTINGS else None,
     **{name: SETTINGS[name] for name in ("instance", "start", "rebuild", "handling_max", "retry_parked", "retired") if name in SETTINGS},
     secrets=["iban"],
@@ -76,7 +76,9 @@ def fold(account: Line, event: Event) -> Line:
     if "says_folds" in SETTINGS:
         say(folds=event.key, event={name: getattr(event, name) for name in event.__slots__})
     amount = event.data.get("amount", 0) * (-1 if event.type == "Withdrawn" else 1)
-    return {"balance": account["balance"] + amount, "name": event.data.get("name", account["name"])}
+    folded = account if "in_place" in SETTINGS else dict(account)
+    folded.update(balance=account["balance"] + amount, name=event.data.get("name", account["name"]))
+    return folded
 
 
 async def wait(gate: str, how: str | None) -> None:
@@ -91,9 +93,42 @@ async def wait(gate: str, how: str | None) -> None:
     say(gate="leaves")
 
 
+def numbered_keys(count: int) -> list[str]:
+    return [f"k-{n}" for n in range(count)]
+
+
+async def state_total(order: Line, step: Step[Line]) -> None:
+    read = accounts.state_unguarded if "unguarded" in order else step.state
+    keys = [f"k-{(await read(order['account']))['balance']}"] if "follows" in order else numbered_keys(order["totals"])
+    if "together" in order:
+        states = await (step if order["together"] == "step" else accounts).states(keys)
+    else:
+        states = [await read(key) for key in keys]
+    say(total=(total := sum(it["balance"] for it in states)))
+    match order.get("tells"):
+        case "refusal":
+            raise Declined(str(total))
+        case "error":
+            raise ValueError(total)
+        case None:
+            step.emit("Stated", "statements", {"balance": total})
+
+
+async def states_of(line: Line) -> object:
+    try:
+        states = await accounts.states(line["keys"])
+    except Unanswered as error:
+        return str(error)
+    if "gate" in line:
+        await wait(line["gate"], None)
+    return [[it["balance"], it["name"]] for it in states]
+
+
 async def carry_out(order: Line, step: Step[Line]) -> None:
     if order.get("detached"):
         return detached.append(asyncio.create_task(carry_out(order | {"detached": False}, step)))
+    if "totals" in order or "follows" in order:
+        return await state_total(order, step)
     account, data = await (accounts.state_unguarded if "unguarded" in order else step.state)(order["account"]), {"amount": order["amount"]}
     if "counts" in order:
         return step.emit("Stated", "statements", {"events": len((await accounts.read(order["account"])).events)})
@@ -244,7 +279,11 @@ async def do(line: Line) -> object:
         case "reached":
             return await table.reached(line.get("position"), timeout=line["timeout"])
         case "state":
-            return await accounts.state(line["key"])
+            return {name: it for name, it in (await accounts.state(line["key"])).items() if name != "lock"}
+        case "states":
+            return await states_of(line)
+        case "total":
+            return sum(it["balance"] for it in await accounts.states(numbered_keys(line["count"])))
         case "start" | "stop":
             return await getattr(accounts, line["do"])()
         case "slip":

@@ -6,6 +6,7 @@ TOPICS = [
     "handlers",
     "states",
     "guards",
+    "positions",
     "requests",
     "results",
     "timers",

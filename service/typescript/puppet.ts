@@ -8,10 +8,12 @@ import { inspect } from "node:util";
 import { isMainThread } from "node:worker_threads";
 
 import { parse, stringify } from "./src/exact.js";
-import { Bus, BusError, Declined, Fixture, Service, effectOf } from "./src/index.js";
+import { Bus, BusError, Declined, Fixture, Service, Unanswered, effectOf } from "./src/index.js";
 import type { Call, Change, Inconsistent, NewEventOf, Outcome, Refused, Request, SchedulingStep, Step } from "./src/index.js";
 
 interface Settings extends Partial<Record<"describe" | "rebuild" | "numbers" | "personal" | "forms" | "says_folds" | "by_hand" | "forks", true>> {
+  in_place?: true;
+  uncopyable?: true;
   retry_parked?: boolean;
   retired?: string[];
   instance?: string;
@@ -54,6 +56,10 @@ interface Order {
   detached?: boolean;
   renews?: string;
   counts?: boolean;
+  totals?: number;
+  follows?: true;
+  together?: "step" | "service";
+  tells?: "refusal" | "error" | "nothing";
   pause?: number;
   gate?: string;
   how?: string;
@@ -81,6 +87,9 @@ interface Line {
   guards?: Record<string, number>;
   id: string | null;
   key: string;
+  keys: string[];
+  count: number;
+  gate?: string;
   after?: unknown;
   types?: (keyof Events)[];
   order: unknown;
@@ -99,7 +108,8 @@ const settings = parse(process.argv[2] ?? "") as Settings;
 const options = { ca: settings.ca && readFileSync(settings.ca), timeoutMs: ms(settings.timeout), numbers: settings.numbers && ("bigint" as const) };
 // Under `numbers` all amounts are of the type bigint, and adding a number to one throws.
 const zero = (settings.numbers ? 0n : 0) as number;
-const accounts = new Service<Account, Events>(settings.name ?? "accounts", () => ({ balance: zero, name: "" }), {
+const initial = () => ({ balance: zero, name: "", ...(settings.uncopyable && { hidden: new WeakMap() }) });
+const accounts = new Service<Account, Events>(settings.name ?? "accounts", initial, {
   ...options,
   instance: settings.instance,
   start: settings.start,
@@ -149,8 +159,34 @@ async function wait(gate: string, how: string | undefined, signal: AbortSignal):
   say({ gate: "leaves" });
 }
 
+const numberedKeys = (count = 0) => Array.from({ length: count }, (_, n) => `k-${n}`);
+const totalOf = (states: Account[]) => states.reduce((total, { balance }) => total + balance, 0);
+
+async function stateTotal(order: Order, step: SchedulingStep<Account, Events>): Promise<void> {
+  const read = (key: string) => (order.unguarded ? accounts.stateUnguarded(key) : step.state(key));
+  const keys = order.follows ? [`k-${(await read(order.account)).balance}`] : numberedKeys(order.totals);
+  const states = order.together ? await (order.together === "step" ? step : accounts).states(keys) : [];
+  if (!order.together) for (const key of keys) states.push(await read(key));
+  const total = totalOf(states);
+  say({ total });
+  if (order.tells === "refusal") throw new Declined(String(total));
+  if (order.tells === "error") throw new Error(String(total));
+  if (!order.tells) step.emit("Stated", "statements", { balance: total });
+}
+
+async function statesOf({ keys, gate }: Line): Promise<unknown> {
+  try {
+    const states = await accounts.states(keys);
+    if (gate) await wait(gate, undefined, new AbortController().signal);
+    return states.map(({ balance, name }) => [balance, name]);
+  } catch (error) {
+    return error instanceof Unanswered ? error.message : fail(error);
+  }
+}
+
 async function carryOut(order: Order, step: SchedulingStep<Account, Events>): Promise<void> {
   if (order.detached) return void carryOut({ ...order, detached: false }, step);
+  if (order.totals || order.follows) return stateTotal(order, step);
   const [{ balance, name }, { amount }] = [await (order.unguarded ? accounts.stateUnguarded(order.account) : step.state(order.account)), order];
   if (order.counts) return step.emit("Stated", "statements", { events: (await accounts.read(order.account)).events.length });
   if (order.renews === "events") await accounts.read(order.account);
@@ -175,12 +211,12 @@ async function carryOut(order: Order, step: SchedulingStep<Account, Events>): Pr
 }
 
 accounts
-  .fold(["Deposited", "Withdrawn", "Paid", ...(settings.folds ?? [])], ({ balance, name }, event) => {
-    const { type, key } = event;
+  .fold(["Deposited", "Withdrawn", "Paid", ...(settings.folds ?? [])], (account, event) => {
+    const [{ type, key }, { balance }] = [event, account];
     // A type of `settings.folds` may have no amount.
     const { amount = zero } = event.data as { amount?: number };
     if (settings.says_folds) say({ folds: key, event });
-    return { balance: type === "Withdrawn" ? balance - amount : balance + amount, name };
+    return Object.assign(settings.in_place ? account : { ...account }, { balance: type === "Withdrawn" ? balance - amount : balance + amount });
   })
   .fold("Signed", (account, event) => {
     if (settings.says_folds) say({ folds: event.key, event });
@@ -293,6 +329,10 @@ async function result(line: Line): Promise<unknown> {
   switch (line.do) {
     case "state":
       return accounts.state(key);
+    case "states":
+      return statesOf(line);
+    case "total":
+      return totalOf(await accounts.states(numberedKeys(line.count)));
     case "start":
     case "stop":
       return accounts[line.do]();

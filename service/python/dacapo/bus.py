@@ -10,7 +10,7 @@ from . import step_report
 from .changes import Change, changes
 from .client import Client
 from .errors import log
-from .events import Event, History, Mark, NewEvent, Receipt
+from .events import Event, History, Mark, NewEvent, Receipt, listed
 from .exact import Numbers
 from .guards import Guards, note_read_of_events
 from .link import origin
@@ -116,8 +116,3 @@ class Bus:
 
     def _new_bus_client(self, source: str, settings: Settings) -> Client:
         return Client(source, settings)
-
-
-def listed(names: Iterable[str]) -> list[str]:
-    """One name is not taken for its letters."""
-    return [names] if isinstance(names, str) and names else list(names)

@@ -2,10 +2,11 @@
 
 import asyncio
 import contextlib
+import itertools
 import os
 import urllib.error
 import urllib.request
-from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Sequence
+from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Collection, Sequence
 from dataclasses import dataclass
 from http.client import HTTPException
 from typing import TypeVar
@@ -17,24 +18,28 @@ from .events import Event, Frame, History, Mark, NewEvent, Receipt, is_name
 from .guards import Guards
 from .link import FINAL, Busy, Link, answer, refusal
 from .queries import Queries
-from .wire import SILENCE_MAX, Settings, is_loopback
+from .read_window import ReadWindow
+from .wire import MESSAGE_BYTES, SILENCE_MAX, Settings, is_loopback
 
 T = TypeVar("T")
 # Is told up to where a reader has taken a stream of the present connection, and whether the log ended there.
 Progress = Callable[[int, bool], None]
+# The keys whose states a call still waits for, in order.
+AwaitedKeys = dict[str, None]
 
-# Half of what a bus allows by default. Further reads wait here in order; at the bus, later ones would take their places.
-READS_OPEN_MAX = 128
+# An error names so many of those.
+KEYS_NAMED_MAX = 3
 BEYOND_ALL_VERSIONS = 1 << 62
 
 
 @dataclass(frozen=True, slots=True)
 class Page:
-    """Events of a key, its version, and whether more events follow."""
+    """Events of a key, its version, whether more events follow, and where the log ended."""
 
     events: list[Event]
     head: int
     has_more: bool
+    position: int
 
 
 class Client:
@@ -48,7 +53,7 @@ class Client:
         self.calls = 0
         self._latest: Mark | None = None
         self._resumed = asyncio.Event()
-        self._reads = asyncio.Semaphore(READS_OPEN_MAX)
+        self._reads = ReadWindow()
         self._pid, self._is_stopping = 0, False
         # Whether its service is stopping, and may outlast this connection.
         self._awaits_couriers = False
@@ -84,17 +89,17 @@ class Client:
             await asyncio.wait([self.running])
 
     @contextlib.asynccontextmanager
-    async def in_time(self) -> AsyncIterator[None]:
+    async def in_time(self, awaited: Collection[str] = ()) -> AsyncIterator[None]:
         if not self.running or self._pid != os.getpid():
             raise BusError("this client was not started in this process; use `async with`, or call `start`")
         self.calls += 1
         try:
-            async with asyncio.timeout(seconds := self.settings.timeout) as limit:
+            async with asyncio.timeout(self.settings.timeout) as limit:
                 yield
         except TimeoutError:
             if not limit.expired():
                 raise
-            raise Unanswered(f"no response from the bus at {self.link.address} in {seconds} s: {self.link.trouble}") from None
+            raise self._too_late(awaited) from None
         except BusError as error:
             if error is not self.link.failure or not (self.link.was_closed and self._awaits_couriers):
                 raise
@@ -142,8 +147,9 @@ class Client:
                 raise Lost()
             frame = {"kind": "read", "what": {"key": {"key": key, "after": after, "types": types}}}
             page = await self.link.ask(frame, is_well_formed=is_well_formed)
+            self._reads.note(page[MESSAGE_BYTES])
         head = next((head["version"] for head in page.get("heads", ())), 0)
-        return Page([self.seen(event) for event in page.get("events", ())], head, page.get("more", False))
+        return Page([self.seen(event) for event in page.get("events", ())], head, page.get("more", False), page["position"])
 
     async def read(self, key: str, after: int = 0, types: Sequence[str] = ()) -> History:
         async def attempt() -> History:
@@ -217,6 +223,15 @@ class Client:
         if not self._latest or event.position > self._latest.position:
             self._latest = Mark.of(event)
         return event
+
+    def _too_late(self, awaited: Collection[str]) -> Unanswered:
+        link, seconds = self.link, self.settings.timeout
+        if not awaited:
+            return Unanswered(f"no response from the bus at {link.address} in {seconds} s: {link.trouble}")
+        keys, more = ", ".join(itertools.islice(awaited, KEYS_NAMED_MAX)), len(awaited) - KEYS_NAMED_MAX
+        keys += f" and {more} more" if more > 0 else ""
+        why = "repeat the request, or read fewer keys" if link.is_usable else f"no response from the bus at {link.address}: {link.trouble}"
+        return Unanswered(f"after {seconds} s, {self.source} still waits for the states of {keys}; {why}")
 
     def _event(self, frame: Frame) -> Event:
         frame["data"] = exact.as_data(frame.get("data"), self.settings.numbers)

@@ -17,12 +17,14 @@ from dataclasses import dataclass, field, replace
 from typing import Any, Generic
 
 from . import call_keys, exact, ids, lineages
+from .client import AwaitedKeys
 from .data import plain
 from .definition import Decision
 from .errors import Declined, Inconsistent, Unanswered
 from .events import Event, NewEvent, Receipt, is_name, new_id
 from .guards import Guards
 from .instance import Instance
+from .reads import Reads
 from .recorded import Record
 from .step import S, Step
 from .turns import Turn
@@ -65,6 +67,7 @@ class Terms:
 class OpenDecision:
     """A call of `decide` that has not returned."""
 
+    awaited: AwaitedKeys
     was_sent: bool = False
     ended: asyncio.Event = field(default_factory=asyncio.Event)
 
@@ -96,10 +99,10 @@ class Decisions(Generic[S]):
         self.instance = instance
         self.open: list[OpenDecision] = []
 
-    async def decide(self, decision: Decision[S], terms: Terms) -> Decided:
+    async def decide(self, decision: Decision[S], terms: Terms, awaited: AwaitedKeys) -> Decided:
         if self.instance.refuses_decisions:
             raise Unanswered(f"{self.instance.source} is stopping, so it has not made this decision; repeat the request")
-        self.open.append(call := OpenDecision())
+        self.open.append(call := OpenDecision(awaited))
         try:
             return await self._decide(decision, terms, call)
         finally:
@@ -133,9 +136,9 @@ class Decisions(Generic[S]):
     def turn(self) -> Turn[S]:
         return Turn(self.instance.turns_of_decisions, self.instance.states, self.instance, self.instance.turns)
 
-    def step(self) -> Step[S]:
+    def step(self, reads: Reads[S]) -> Step[S]:
         definition = self.instance.definition
-        return Step(definition.name, self.instance.states.current, definition.outsides, folded=self.instance.states.counted_types())
+        return Step(definition.name, reads.current, reads.together, definition.outsides, folded=self.instance.states.counted_types(), reads=reads)
 
     async def commit(self, events: list[NewEvent], guards: Guards) -> list[Receipt]:
         era = self.instance.era
@@ -154,9 +157,9 @@ class Decisions(Generic[S]):
     async def _make(self, decision: Decision[S], name: str, terms: Terms, call: OpenDecision) -> Decided | Declined:
         declined: Declined | None = None
 
-        async def run() -> Step[S]:
+        async def run(reads: Reads[S]) -> Step[S]:
             nonlocal declined
-            step, declined = self.step(), None
+            step, declined = self.step(reads), None
             try:
                 await step._take(decision)
             except Declined as error:
@@ -165,13 +168,13 @@ class Decisions(Generic[S]):
                 # The result may hold values that were read without a guard, so a forgetting makes the step run again.
                 step._result, step._has_seen_states = plain(step._result), True
             elif not step._events and not (terms.id and declined):
-                # Nothing is committed, so nothing has to hold.
+                # Nothing is committed, so nothing is guarded.
                 step._read.clear()
             return step
 
         with self.turn() as turn:
             while True:
-                step = await turn.step(run)
+                step = await turn.step(run, call.awaited)
                 try:
                     if step._events or terms.keeps_result or terms.id and declined:
                         call.was_sent = True

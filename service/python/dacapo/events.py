@@ -5,7 +5,7 @@ import operator
 import re
 import secrets
 import time
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from typing import Any, NamedTuple, Self, TypeVar, cast
 
@@ -28,6 +28,11 @@ def is_name(name: object) -> bool:
     if type(name) is str and name.isascii():
         return 0 < len(name) <= NAME_BYTES_MAX and name.isprintable()
     return isinstance(name, str) and _NAME.fullmatch(name) is not None and len(name.encode()) <= NAME_BYTES_MAX
+
+
+def listed(names: Iterable[str]) -> list[str]:
+    """One name is not taken for its letters."""
+    return [names] if isinstance(names, str) and names else list(names)
 
 
 def new_id() -> str:

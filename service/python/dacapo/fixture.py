@@ -2,7 +2,7 @@
 
 import hashlib
 from collections import Counter
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from datetime import timedelta
 from typing import Any, Generic, NamedTuple
 
@@ -12,7 +12,7 @@ from .changes import Appended, checkpoint_of, mark_in
 from .data import plain
 from .definition import Decision, Tick
 from .errors import Inconsistent, Refused
-from .events import Event, NewEvent
+from .events import Event, NewEvent, listed
 from .read_models import ReadModel, awaited
 from .service import Service
 from .step import Known, S, Step
@@ -50,6 +50,10 @@ class Fixture(Generic[S]):
     def state(self, key: str) -> S:
         """The state of a key."""
         return self._folded(key, len(self.events)).state
+
+    def states(self, keys: Iterable[str]) -> list[S]:
+        """The states of keys, in their order."""
+        return [self.state(key) for key in listed(keys)]
 
     async def handle(self, event: NewEvent | Event) -> list[Event]:
         """Runs the handler of an event. A new one is added to the log first."""
@@ -119,8 +123,11 @@ class Fixture(Generic[S]):
         async def known(key: str, until: int | None = None) -> Known[S]:
             return self._folded(key, until or len(self.events))
 
+        async def together(keys: list[str]) -> list[Known[S]]:
+            return [await known(key) for key in keys]
+
         service = self._definition.name
-        step = Step(service, known, self._definition.outsides, (lambda: known(cause.key, cause.position)) if cause else None)
+        step = Step(service, known, together, self._definition.outsides, (lambda: known(cause.key, cause.position)) if cause else None)
         await step._take(decision)
         keep(step._result)
         events, guards = step._demands(ids.step_name(service, cause.id if cause else f"decision-{len(self.events)}"))

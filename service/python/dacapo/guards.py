@@ -7,8 +7,12 @@ type, and demands its keys whole.
 from collections.abc import Mapping, Sequence
 from contextvars import ContextVar
 from dataclasses import dataclass, field
+from typing import TYPE_CHECKING, Any
 
 from .events import Frame
+
+if TYPE_CHECKING:
+    from .reads import Reads
 
 # A step with more guards fails, so further ones need not be kept. A task that outlives its step may read for ever.
 GUARDS_MAX = 1024
@@ -33,6 +37,8 @@ class Reach:
     """What a step has read past its own methods."""
 
     service: str
+    reads: "Reads[Any] | None"
+    """What its reads through the service go through, too. A fixture's step has none."""
     states: dict[str, int] = field(default_factory=dict)
     """The keys whose states it has read through its service, with the first versions that it saw."""
     is_whole: bool = False
@@ -41,6 +47,11 @@ class Reach:
 
 # That of the step whose function runs, also in the tasks that it has started.
 running: ContextVar[Reach | None] = ContextVar("dacapo_reach", default=None)
+
+
+def reads_of_running_step() -> "Reads[Any] | None":
+    reach = running.get()
+    return reach.reads if reach and reach.reads and not reach.reads.has_ended else None
 
 
 def note_read_of_state(service: str, key: str, version: int) -> None:

@@ -6,8 +6,9 @@ import itertools
 import os
 import secrets
 import socket
+from collections.abc import Awaitable
 from dataclasses import dataclass, field
-from typing import Generic
+from typing import Generic, TypeVar
 
 from . import call_keys, fold_report, ids, keyed_facts, lineages, own_events
 from .client import Client
@@ -19,10 +20,13 @@ from .handlers import Handlers
 from .lanes import Delivery, Lanes
 from .passed_over import tell_of_passed_over
 from .personal import Personal
+from .reads import Reads
 from .states import Skips, States
 from .step import Known, S, Step
 from .turns import DECISIONS_YIELD_AT, HANDLERS_YIELD_AT, Turn, Turns
 from .wire import Settings
+
+T = TypeVar("T")
 
 
 @dataclass(frozen=True, slots=True)
@@ -214,7 +218,7 @@ class Instance(Client, Generic[S]):
         name = ids.step_name(self.source, event.id)
         with Turn(self.turns, self.states, self, self.turns_of_decisions) as turn:
             while True:
-                step = await turn.step(lambda: self._run(event))
+                step = await turn.step(lambda reads: self._run(event, reads))
                 sent = self._complete(delivery, step, name)
                 answer = await delivery.answers.get()
                 if answer.get("reason") in ids.TAKEN and await self._is_of_another(name, event):
@@ -264,8 +268,16 @@ class Instance(Client, Generic[S]):
                 if not await self._skips.refresh():
                     raise
 
-    async def _run(self, event: Event) -> Step[S]:
-        step = Step(self.source, self._cached, self.definition.outsides, lambda: self._at(event), self.states.counted_types())
+    async def _run(self, event: Event, reads: Reads[S]) -> Step[S]:
+        step = Step(
+            self.source,
+            lambda key: self._paced(reads.cached(key)),
+            lambda keys: self._paced(reads.together(keys)),
+            self.definition.outsides,
+            lambda: self._at(event),
+            self.states.counted_types(),
+            reads,
+        )
         if (handler := self.definition.handlers.get(event.type)) and (formed := await self.unless_skipped(event)):
             try:
                 await self._handlers.run(event.key, lambda: step._take(lambda _: handler(formed, step), handler, event))
@@ -286,16 +298,14 @@ class Instance(Client, Generic[S]):
                 raise
             return None
 
-    async def _cached(self, key: str) -> Known[S]:
-        known = await self.states.cached(key)
+    async def _paced(self, reading: Awaitable[T]) -> T:
+        found = await reading
         await self._handlers.pace()
-        return known
+        return found
 
     async def _at(self, event: Event) -> Known[S]:
         self._reads_at_events = True
-        known = await self._states_at_events.at(event)
-        await self._handlers.pace()
-        return known
+        return await self._paced(self._states_at_events.at(event.key, event.version))
 
     def _complete(self, delivery: Delivery, step: Step[S], name: str) -> list[Frame]:
         """Returns the events as they were sent."""

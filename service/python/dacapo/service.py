@@ -9,24 +9,26 @@ from dataclasses import replace
 from datetime import timedelta
 from typing import Generic, Literal, TypeVar, overload
 
-from .bus import Bus, listed
+from .bus import Bus
 from .calls import trace_of
 from .changes import Change
+from .client import AwaitedKeys
 from .decisions import Decided, Terms
 from .definition import Decision, Definition, Fold, Form, ReadModelSpec, TickHandler, Timer
 from .definition import Handler as Handler
 from .errors import BusError, log
-from .events import NAME_RULE, Receipt, is_name, new_id
+from .events import NAME_RULE, Receipt, is_name, listed, new_id
 from .exact import Numbers
-from .guards import note_read_of_state
+from .guards import note_read_of_state, reads_of_running_step
 from .header_names import HeaderNames
 from .health import Health
 from .instance import Options
 from .outside import Headers, HeadersOfCall, Outside
 from .read_models import ReadModel
+from .reads import Reads
 from .recorded import Request, record_of
 from .runner import Runner
-from .step import Known, S
+from .step import S
 from .step import Step as Step
 from .wire import Settings
 
@@ -219,13 +221,29 @@ class Service(Bus, Generic[S]):
 
     async def state(self, key: str) -> S:
         """The state of a key as it is now. Do not change it. Within a step, it is guarded as that of `Step.state` is."""
-        known = await self.__current(key)
+        reads = self.__reads()
+        async with self._bus_client.in_time(reads.awaited):
+            known = await reads.current(key)
         note_read_of_state(self.__definition.name, key, known.version)
         return known.state
 
+    async def states(self, keys: Iterable[str]) -> list[S]:
+        """The states of keys in their order, at one position of the log that is no older than the call. Later events do not change them.
+
+        Within a step, they are guarded as those of `Step.states` are.
+        """
+        names, reads = listed(keys), self.__reads()
+        async with self._bus_client.in_time(reads.awaited):
+            found = await reads.together(names)
+        for key, known in zip(names, found):
+            note_read_of_state(self.__definition.name, key, known.version)
+        return [known.state for known in found]
+
     async def state_unguarded(self, key: str) -> S:
-        """The same without a guard: later events of the key do not make a step run again."""
-        return (await self.__current(key)).state
+        """The state of a key without a guard: a step commits although the key has later events. All that it reads still holds at one position."""
+        reads = self.__reads()
+        async with self._bus_client.in_time(reads.awaited):
+            return (await reads.unguarded(key)).state
 
     @overload
     async def decide(
@@ -267,18 +285,19 @@ class Service(Bus, Generic[S]):
         if is_id_drawn:
             id = new_id()
         terms = Terms(str(id) if id else None, keep, record, trace_of(traceparent, tracestate), is_id_drawn)
-        async with self._bus_client.in_time():
-            decided = await self._bus_client.decisions.decide(decision, terms)
+        awaited: AwaitedKeys = {}
+        async with self._bus_client.in_time(awaited):
+            decided = await self._bus_client.decisions.decide(decision, terms, awaited)
         return decided if keep else decided.receipts
 
     def _new_bus_client(self, source: str, settings: Settings) -> Runner[S]:
         settings = replace(settings, blocked_max=self.__options.handling_max or settings.blocked_max)
         return Runner(self.__definition, self.__options, settings, self.__health_at)
 
-    async def __current(self, key: str) -> Known[S]:
+    def __reads(self) -> Reads[S]:
         self.__definition.demand_states()
-        async with self._bus_client.in_time():
-            return await self._bus_client.states.current(key)
+        reads, states = reads_of_running_step(), self._bus_client.states
+        return reads if reads and reads.states is states else Reads(states, {})
 
     def __is_running(self) -> bool:
         return bool(self._bus_client.running) and not self._bus_client.is_spent

@@ -1,10 +1,14 @@
-"""The state of each key, as a fold over its events. It is only a cache: the log has all that it is made of."""
+"""The state of each key, as a fold over its events. It is only a cache: the log has all that it is made of.
+
+A state weighs as much as the events that were folded into it. Whenever that has doubled, the state is measured, and weighs no more than
+it has. So a small state with a long history stays light, and measuring costs about as much as folding.
+"""
 
 import asyncio
 import contextlib
 import itertools
 from collections import OrderedDict
-from collections.abc import Callable
+from collections.abc import Callable, Container
 from dataclasses import dataclass
 from typing import Generic
 from weakref import WeakValueDictionary
@@ -15,10 +19,16 @@ from .dropped_types import DroppedTypes
 from .errors import LogReplaced, log
 from .events import Event
 from .fold_report import FoldReport
+from .sizes import size_of
+from .snapshots import NOT_COPIED, Snapshot
 from .step import Known as Known
 from .step import S as S
 
 KEYS_MAX = 100_000
+# An instance has two caches. With its deliveries and reads, it stays under 512 MiB.
+STATES_BYTES_MAX = 128 << 20
+# A lighter state is not worth measuring.
+MEASURED_FROM_BYTES = 1024
 
 
 @dataclass(slots=True)
@@ -32,6 +42,9 @@ class _Entry(Known[S]):
     asked: int = 0
     """When the latest read began that reached the key's end."""
     is_doubted: bool = False
+    weight: int = 0
+    measured_at: int = MEASURED_FROM_BYTES
+    """The weight at which it is measured next."""
 
 
 class Skips:
@@ -58,7 +71,10 @@ class States(Generic[S]):
         self._entries: OrderedDict[str, _Entry[S]] = OrderedDict()
         self._reading: WeakValueDictionary[str, asyncio.Lock] = WeakValueDictionary()
         self._clock = itertools.count(1)
-        self._forgetting = 0
+        self._forgetting = self._weight = 0
+        self._snapshots: list[Snapshot[S]] = []
+        # The latest end of the log that a page has told of.
+        self._end = 0
 
     def counted_types(self) -> list[str]:
         """The types whose events change a state, or end it."""
@@ -74,11 +90,40 @@ class States(Generic[S]):
         now = next(self._clock)
         return await self._fetch(key, lambda it: it.asked > now or it.version >= it.head and not it.is_doubted)
 
-    async def at(self, event: Event) -> Known[S]:
-        """Up to and with this event. A cache that is asked so is asked in no other way, since no fold can be undone."""
-        if (entry := self._entries.get(event.key)) and entry.version > event.version:
-            self._drop(event.key)
-        return await self._fetch(event.key, lambda it: it.version >= event.version, until=event.version)
+    async def at(self, key: str, version: int) -> Known[S]:
+        """Up to and with this version. A cache that is asked so is asked in no other way, since no fold can be undone."""
+        if (entry := self._entries.get(key)) and entry.version > version:
+            self._drop(key)
+        return await self._fetch(key, lambda it: it.version >= version, until=version)
+
+    def open_snapshot(self, keys: Container[str] | None) -> Snapshot[S]:
+        """It watches these keys, or all, until it is closed."""
+        self._snapshots.append(snapshot := Snapshot[S](keys))
+        return snapshot
+
+    def close_snapshot(self, snapshot: Snapshot[S]) -> None:
+        if not snapshot.is_void:
+            snapshot.is_void = True
+            self._snapshots.remove(snapshot)
+
+    async def locate(self, snapshot: Snapshot[S]) -> None:
+        """Gives a new snapshot its position."""
+        self._definition.demand_states()
+        if snapshot.position is None:
+            end = await self._client.repeated(self._client.catch_up)
+            # A later page may have overtaken that response.
+            snapshot.position = max(end, self._end)
+
+    async def on_snapshot(self, snapshot: Snapshot[S], key: str) -> Known[S] | None:
+        """A state that no fold changes. None if the snapshot is void."""
+        if snapshot.is_void or (position := snapshot.position) is None:
+            return None
+        if not (known := snapshot.kept.get(key)):
+            entry = await self._fetch(key, lambda it: it.through >= position or key in snapshot.kept or snapshot.is_void)
+            known = snapshot.kept.get(key) or snapshot.keep(key, entry)
+        if known.state is NOT_COPIED and not snapshot.is_void:
+            known.state = await self._fold_anew(key, known.version)
+        return None if snapshot.is_void else known
 
     def is_past(self, key: str, version: int, is_whole: bool) -> bool:
         """Whether a key is known to have a later event of a folded type, or of any type if it `is_whole`."""
@@ -96,9 +141,10 @@ class States(Generic[S]):
         self._entries[key].version = version
 
     def offer(self, event: Event, previous: int, how: str = "live") -> None:
-        """Applies an event, unless its key's state lacks the one before it, which has the version `previous`."""
+        """Applies an event, unless its key's state lacks the one before it, which has the version `previous`, or a snapshot holds it."""
         entry = self._entries.get(event.key)
-        if self._definition.folds and (entry.version if entry else 0) >= previous:
+        is_held = self._snapshots and any(it.position is None and it.watches(event.key) for it in self._snapshots)
+        if self._definition.folds and (entry.version if entry else 0) >= previous and not is_held:
             self._apply(self._entry(event.key), event, how)
         self.moved(event.key, event.version, event.type)
 
@@ -116,10 +162,11 @@ class States(Generic[S]):
 
     def doubt_all(self) -> None:
         """Keeps what was folded, and takes the heads back: a restore may undo those and still leave every event that was seen."""
-        self.generation += 1
+        self._next_generation()
+        self._end = 0
         for entry in self._entries.values():
             entry.version = entry.head = entry.changed = entry.seen
-            entry.asked, entry.is_doubted = 0, True
+            entry.asked, entry.through, entry.is_doubted = 0, 0, True
 
     def clear(self, forgetting: int, keys: list[str] | None = None) -> None:
         """Drops the states of these keys, or all. `forgetting` is the position of the latest one that new states will obey."""
@@ -127,10 +174,12 @@ class States(Generic[S]):
             if self.report and self._entries:
                 self.report.dropped(None)
             self._entries.clear()
+            self._weight = 0
         for key in keys or ():
             if key in self._entries:
                 self._drop(key)
-        self.generation, self._forgetting = self.generation + 1, forgetting
+        self._forgetting = forgetting
+        self._next_generation()
 
     async def rebuild(self) -> None:
         """Folds the whole log. If states are dropped meanwhile, it begins again."""
@@ -147,6 +196,16 @@ class States(Generic[S]):
                         if event.key in previous or len(previous) < KEYS_MAX:
                             self._rebuild_with(event, previous.get(event.key, 0))
                             previous[event.key] = event.version
+
+    def _next_generation(self) -> None:
+        self.generation += 1
+        while self._snapshots:
+            self._snapshots.pop().is_void = True
+
+    async def _fold_anew(self, key: str, version: int) -> S:
+        if version == 0:
+            return self._definition.initial()
+        return (await States(self._definition, self._client, self._skips, self._dropped).at(key, version)).state
 
     def _rebuild_with(self, event: Event, previous: int) -> None:
         try:
@@ -178,12 +237,14 @@ class States(Generic[S]):
                 raise
 
     def _take(self, entry: _Entry[S], page: Page, asked: int, until: int) -> None:
-        entry.head = max(entry.head, page.head)
+        entry.head, self._end = max(entry.head, page.head), max(self._end, page.position)
         for event in page.events:
             if event.version <= until:
                 self._apply(entry, event, "hydrated")
         if not page.has_more or page.events and page.events[-1].version >= until:
             entry.version, entry.asked, entry.is_doubted = max(entry.version, until), asked, False
+        if not page.has_more:
+            entry.through = max(entry.through, page.position)
 
     def _apply(self, entry: _Entry[S], event: Event, how: str) -> None:
         if event.version <= entry.version:
@@ -192,6 +253,9 @@ class States(Generic[S]):
             self._drop(event.key)
             raise self._dropped.refusal(event)
         if fold := self._definition.folds.get(event.type):
+            for snapshot in self._snapshots:
+                snapshot.before_fold(event.key, event.position, entry, entry.weight)
+            entry.since = event.position
             try:
                 entry.state = fold(entry.state, self._definition.formed(event))
             except BaseException as error:
@@ -201,17 +265,32 @@ class States(Generic[S]):
             entry.changed = max(entry.changed, event.version)
             if self.report:
                 self.report.applied(event, entry.version, how, self._forgetting, entry.state, fold)
+            self._weigh(entry, event)
         entry.version = entry.seen = event.version
 
     def _entry(self, key: str) -> _Entry[S]:
         if key not in self._entries:
             self._entries[key] = _Entry(self._definition.initial())
+            self._make_room(key)
         self._entries.move_to_end(key)
-        if len(self._entries) > KEYS_MAX:
-            self._drop(next(iter(self._entries)))
         return self._entries[key]
 
+    def _weigh(self, entry: _Entry[S], folded: Event) -> None:
+        weight = entry.weight + size_of(folded.data) + sum(map(len, folded.attributes.values())) + len(folded.id)
+        if weight >= entry.measured_at:
+            weight = size_of(entry.state, weight)
+            entry.measured_at = max(2 * weight, weight + MEASURED_FROM_BYTES)
+        self._weight, entry.weight = self._weight + weight - entry.weight, weight
+        self._make_room(folded.key)
+
+    def _make_room(self, in_use: str) -> None:
+        """Drops the states that were used longest ago. One that is being read stays, or its read would never end."""
+        while len(self._entries) > KEYS_MAX or self._weight > STATES_BYTES_MAX:
+            if not (oldest := next((key for key in self._entries if key != in_use and key not in self._reading), None)):
+                return
+            self._drop(oldest)
+
     def _drop(self, key: str) -> None:
-        del self._entries[key]
+        self._weight -= self._entries.pop(key).weight
         if self.report:
             self.report.dropped(key)

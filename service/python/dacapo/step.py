@@ -5,15 +5,18 @@ import inspect
 from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
-from typing import Any, Generic, Self, TypeVar
+from typing import TYPE_CHECKING, Any, Generic, Self, TypeVar
 
 from . import calls, schedule, step_report
 from .data import plain
 from .errors import BusError, log
-from .events import Event, NewEvent, is_name
+from .events import Event, NewEvent, is_name, listed
 from .guards import Guards, Reach, running
 from .ids import CALL_REQUESTED
 from .side_tasks import SideTasks
+
+if TYPE_CHECKING:
+    from .reads import Reads
 
 S = TypeVar("S")
 
@@ -24,6 +27,10 @@ class Known(Generic[S]):
 
     state: S
     version: int = 0
+    since: int = 0
+    """The position of the last event that was folded into it."""
+    through: int = 0
+    """An end of the log up to which it lacks no event. It holds at all positions from `since` to this."""
 
 
 class Step(Generic[S]):
@@ -33,12 +40,14 @@ class Step(Generic[S]):
         self,
         name: str,
         known: Callable[[str], Awaitable[Known[S]]],
+        together: Callable[[list[str]], Awaitable[list[Known[S]]]],
         outsides: Collection[str] = (),
         at_event: Callable[[], Awaitable[Known[S]]] | None = None,
         folded: Collection[str] = (),
+        reads: "Reads[S] | None" = None,
     ) -> None:
         self._service, self._known, self._outsides, self._at_event = name, known, outsides, at_event
-        self._folded, self._reach = folded, Reach(name)
+        self._together, self._folded, self._reach = together, folded, Reach(name, reads)
         self._read: dict[str, int] = {}
         self._events: list[NewEvent] = []
         self._timers: dict[tuple[str, str], object] = {}
@@ -52,6 +61,14 @@ class Step(Generic[S]):
         known = await self._side_tasks.read(self._known(key))
         self._guard(key, known.version)
         return known.state
+
+    async def states(self, keys: Iterable[str]) -> list[S]:
+        """The states of keys in their order, fetched together at one position of the log. Each is guarded as that of `state` is."""
+        names = listed(keys)
+        found = await self._side_tasks.read(self._together(names))
+        for key, known in zip(names, found):
+            self._guard(key, known.version)
+        return [known.state for known in found]
 
     async def state_at_event(self) -> S:
         """The state of the handled event's key up to and with that event, however late it is handled. Do not change it.
@@ -183,12 +200,14 @@ class Step(Generic[S]):
                 if inspect.isawaitable(result := decision(self)):
                     result = await result
             await self._side_tasks.settled()
-            # These were current when they were read, which is enough for a step that emits nothing.
+            # A step that emits nothing needs no guards for these: it is enough that they hold at one position.
             for key, version in self._reach.states.items() if self._events else ():
                 self._guard(key, min(version, self._read.pop(key, version)))
             self._result, self._has_succeeded = result, True
         finally:
             self._has_ended = True
+            if self._reach.reads:
+                self._reach.reads.end()
             if self._report:
                 self._report.end()
             # A coroutine that a closed loop has left behind ends in another context.

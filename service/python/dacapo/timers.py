@@ -13,6 +13,7 @@ from .definition import Tick, Timer
 from .errors import BusError, Inconsistent, Refused, Unanswered, log
 from .events import NewEvent
 from .guards import Guards
+from .reads import Reads
 from .step import S, Step
 
 # The wall clock may jump, so it is looked at so often.
@@ -64,10 +65,10 @@ class Ticker(Generic[S]):
         service, restarts = self._instance.source, itertools.count()
         request, tick = RequestNames(service, f"timer {self.name}", str(interval)), Tick(self.name, interval * self._timer.every_us)
 
-        async def run() -> Step[S]:
+        async def run(reads: Reads[S]) -> Step[S]:
             if next(restarts) >= RESTARTS_MAX:
                 await self._keeps_starting_again()
-            return await self._decisions.step()._take(lambda step: self._timer.handler(tick, step))
+            return await self._decisions.step(reads)._take(lambda step: self._timer.handler(tick, step))
 
         with self._decisions.turn() as turn:
             # The answer is read also after its commit: only an event that was read shows later that the log is another.

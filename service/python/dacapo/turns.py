@@ -8,7 +8,8 @@ import asyncio
 from collections.abc import Awaitable, Callable
 from typing import Generic, Self
 
-from .client import Client
+from .client import AwaitedKeys, Client
+from .reads import Reads, run_at_one_position
 from .states import States
 from .step import S, Step
 
@@ -92,7 +93,7 @@ class Turn(Generic[S]):
     def __exit__(self, *_: object) -> None:
         self._leave()
 
-    async def step(self, run: Callable[[], Awaitable[Step[S]]]) -> Step[S]:
+    async def step(self, run: Callable[[Reads[S]], Awaitable[Step[S]]], awaited: AwaitedKeys | None = None) -> Step[S]:
         """Runs until a step has its turn, and nothing is known against it. Send that at once."""
         loop, states = asyncio.get_running_loop(), self._states
         while True:
@@ -105,7 +106,7 @@ class Turn(Generic[S]):
                     self._rivals.pause(self._ticket)
             lapse = self._ticket and loop.call_later(LAPSE_AFTER + 2 * self._took, self._leave)
             try:
-                step = await run()
+                step = await run_at_one_position(states, {} if awaited is None else awaited, run)
             finally:
                 if lapse:
                     lapse.cancel()

@@ -32,6 +32,10 @@ GIVE_BACK = NOTICE - 2
 SHARED_BYTES_MAX = 64 << 10
 # So long after a write, the thread looks for frames again by itself. A loop that blocks delays a frame by no more.
 LOOK_AGAIN_AFTER = 0.02
+# The socket is not read while so much waits for the loop. Open deliveries and reads seldom reach it, so a handler may still block.
+INBOX_BYTES_MAX = 64 << 20
+# Under this name, each frame gets the size of the message that it came in.
+MESSAGE_BYTES = "message_bytes"
 
 
 @dataclass(frozen=True, slots=True)
@@ -115,6 +119,7 @@ class Wire:
         self._heard = self._pulse = time.monotonic()
         # Counts of messages: all that have arrived, up to the latest notice, and those that the loop has taken.
         self._arrived = self._with_notice = self._taken = 0
+        self._bytes_arrived = self._bytes_taken = 0
         self._task = self._loop.create_task(self._connect())
         self._task.add_done_callback(self._tell_end)
         if self._loop is not self._home:
@@ -134,6 +139,7 @@ class Wire:
         if isinstance(frames, Exception):
             raise frames
         self._pulse, self._taken = time.monotonic(), self._taken + 1
+        self._bytes_taken += frames[0][MESSAGE_BYTES] if frames else 0
         return frames
 
     def send(self, text: str, is_well_formed: bool) -> None:
@@ -189,7 +195,7 @@ class Wire:
             close_timeout=0.5,
             ping_interval=None,
         ) as socket:
-            self._pass_on([])
+            self._pass_on([], 0)
             tasks = [asyncio.create_task(part) for part in (self._read(socket), self._write(socket), self._keep_alive(), self._extend())]
             try:
                 await asyncio.gather(*tasks)
@@ -201,12 +207,18 @@ class Wire:
     async def _read(self, socket: ClientConnection) -> None:
         async for message in socket:
             frames = exact.loads(message, self._settings.numbers)
-            self._pass_on(frames if isinstance(frames, list) else [frames])
+            self._pass_on(frames if isinstance(frames, list) else [frames], len(message))
+            while self._bytes_arrived - self._bytes_taken > INBOX_BYTES_MAX:
+                await asyncio.sleep(LOOK_AGAIN_AFTER)
+                # This silence is not the bus's.
+                self._heard = time.monotonic()
         raise Lost("it has closed the connection")
 
-    def _pass_on(self, frames: list[Frame]) -> None:
+    def _pass_on(self, frames: list[Frame], size: int) -> None:
         self._heard, self._arrived = time.monotonic(), self._arrived + 1
+        self._bytes_arrived += size if frames else 0
         for frame in frames:
+            frame[MESSAGE_BYTES] = size
             self._note(frame)
         self._home.call_soon_threadsafe(self._inbox.put_nowait, frames)
 

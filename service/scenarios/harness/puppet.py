@@ -43,7 +43,7 @@ class Puppet:
 
     def begin(self, do, **fields):
         n = next(self.numbers)
-        if self.has_routes and do in ("state", "decide"):
+        if self.has_routes and do in ("state", "total", "decide"):
             in_background(lambda: self.heard.append({"n": n, **self._route(do, **fields)}))
         else:
             print(json.dumps({"n": n, "do": do, **fields}), file=self.process.stdin, flush=True)
@@ -106,10 +106,13 @@ class Puppet:
             else:
                 self.log.append(line)
 
-    def _route(self, do, key=None, id=None, order=None, trace=None):
-        request = ("GET", f"/state/{key}") if do == "state" else ("POST", "/decide", order, {"Idempotency-Key": id.encode(), **(trace or {})})
+    def _route(self, do, key=None, count=None, id=None, order=None, trace=None):
+        if do == "decide":
+            request = "POST", "/decide", order, {"Idempotency-Key": id.encode(), **(trace or {})}
+        else:
+            request = "GET", f"/state/{key}" if do == "state" else f"/total/{count}"
         # After 503 the outcome is unknown, and a sender repeats its request.
         status, body, headers = until(lambda: (answer := ask(self.port, *request))[0] != 503 and answer)
         if status == 200:
-            return {"result": body if do == "state" else [[headers["Dacapo-Position"]]]}
+            return {"result": [[headers["Dacapo-Position"]]] if do == "decide" else body["total"] if do == "total" else body}
         return {"error": "Declined" if status == 409 else "Failed", "reason": body.get("error")}

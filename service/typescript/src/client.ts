@@ -12,22 +12,24 @@ import { parse } from "./exact.js";
 import { type Frame, type Page, type Receipts, SILENCE_MAX_MS } from "./frames.js";
 import type { Guards } from "./guards.js";
 import { Link, type Settings, refusal } from "./link.js";
-import { Latch, Semaphore, within } from "./waiting.js";
+import { ReadWindow } from "./read-window.js";
+import { Latch, within } from "./waiting.js";
 
 // Only a person can help against these.
 const FINAL = ["unauthorized", "forbidden", "types_differ", "superseded", "reserved", "malformed"];
 
-// Half of what a bus allows by default. Further reads wait here in order; at the bus, later ones would take their places.
-const READS_OPEN_MAX = 128;
+// An error names so many of the keys that a call has waited for.
+const KEYS_NAMED_MAX = 3;
 
 // The global agents may lead to a proxy. The socket goes through none, so queries do not either.
 const AGENTS = { http: new http.Agent({ keepAlive: true, timeout: 4000 }), https: new https.Agent({ keepAlive: true, timeout: 4000 }) };
 
-/** Events of a key, its version, and whether more events follow. */
+/** Events of a key, its version, whether more events follow, and where the log ended. */
 export interface KeyPage {
   events: Event[];
   head: number;
   hasMore: boolean;
+  position: number;
 }
 
 /** Is told up to where a reader has taken a stream of the present connection, and whether the log ended there. */
@@ -42,7 +44,7 @@ export class Client {
   calls = 0;
   /** Whether its service is stopping, and may outlast this connection. */
   protected awaitsCouriers = false;
-  private readonly reads = new Semaphore(READS_OPEN_MAX);
+  private readonly reads = new ReadWindow();
   private latest?: Mark;
   private resumed = new Latch();
 
@@ -65,12 +67,13 @@ export class Client {
     await this.running;
   }
 
-  async inTime<T>(work: (signal: AbortSignal) => Promise<T>): Promise<T> {
+  /** `awaited` has the keys whose states the work still waits for. */
+  async inTime<T>(work: (signal: AbortSignal) => Promise<T>, awaited?: ReadonlySet<string>): Promise<T> {
     const [{ link }, { timeoutMs }] = [this, this.settings];
     if (!this.running) throw new BusError("this client was not started; call `start`");
     this.calls++;
     try {
-      return await within(timeoutMs, () => new Unanswered(`no response from the bus at ${link.address} in ${timeoutMs} ms: ${link.trouble}`), work);
+      return await within(timeoutMs, () => this.tooLate([...(awaited ?? [])]), work);
     } catch (error) {
       if (error !== link.failure || !(link.wasClosed && this.awaitsCouriers)) throw error;
       // A caller that tries again at once must not keep the couriers from ending.
@@ -114,11 +117,11 @@ export class Client {
   /** Reads over the present connection. */
   async page(key: string, after: number, types: readonly string[]): Promise<KeyPage> {
     const { port } = this.link;
-    const { events = [], heads = [], more = false } = await this.reads.run(() => {
+    const { events = [], heads = [], more = false, position } = await this.reads.run(() => {
       if (port !== this.link.port) throw new Lost();
       return this.link.ask<Page>({ kind: "read", what: { key: { key, after, types } } });
     });
-    return { events: events.map((event) => this.seen(event)), head: heads[0]?.version ?? 0, hasMore: more };
+    return { events: events.map((event) => this.seen(event)), head: heads[0]?.version ?? 0, hasMore: more, position };
   }
 
   read(key: string, after: number, types: readonly string[], signal?: AbortSignal): Promise<History> {
@@ -206,6 +209,14 @@ export class Client {
 
   protected lose(): void {
     this.resume();
+  }
+
+  private tooLate(awaited: string[]): Unanswered {
+    const [{ link }, { timeoutMs }, more] = [this, this.settings, awaited.length - KEYS_NAMED_MAX];
+    if (awaited.length === 0) return new Unanswered(`no response from the bus at ${link.address} in ${timeoutMs} ms: ${link.trouble}`);
+    const keys = awaited.slice(0, KEYS_NAMED_MAX).join(", ") + (more > 0 ? ` and ${more} more` : "");
+    const why = link.isUsable ? "repeat the request, or read fewer keys" : `no response from the bus at ${link.address}: ${link.trouble}`;
+    return new Unanswered(`after ${timeoutMs} ms, ${this.source} still waits for the states of ${keys}; ${why}`);
   }
 
   private resume(): void {

@@ -24,6 +24,7 @@ import type { Guards } from "./guards.js";
 import { digest, spareName, stepName } from "./ids.js";
 import type { Instance } from "./instance.js";
 import { withLineages } from "./lineages.js";
+import type { Reads } from "./reads.js";
 import type { Recorded } from "./recorded.js";
 import { OpenStep } from "./step.js";
 import { Turn } from "./turns.js";
@@ -88,6 +89,8 @@ interface Answered {
 /** A call of `decide` that has not returned. */
 interface OpenDecision {
   mayBeInLog: boolean;
+  /** The keys whose states it still waits for. */
+  readonly awaited: Set<string>;
 }
 
 /** One call of `decide`. `name` is how the ids of its events begin. */
@@ -104,9 +107,9 @@ export class Decisions<State> {
   constructor(readonly instance: Instance<State>) {}
 
   decide(decision: Decision<State>, terms: Terms): Promise<Decided> {
-    const [{ instance }, call] = [this, { mayBeInLog: false }];
+    const [{ instance }, call] = [this, { mayBeInLog: false, awaited: new Set<string>() }];
     if (instance.refusesDecisions) throw new Unanswered(`${instance.source} is stopping, so it has not made this decision; repeat the request`);
-    const deciding = instance.inTime((signal) => this.once(decision, terms, call, signal));
+    const deciding = instance.inTime((signal) => this.once(decision, terms, call, signal), call.awaited);
     this.open.set(call, deciding);
     return deciding.finally(() => this.open.delete(call));
   }
@@ -115,11 +118,15 @@ export class Decisions<State> {
     return new Turn(this.instance.turnsOfDecisions, this.instance.states, this.instance, this.instance.turns);
   }
 
-  step(signal: AbortSignal): OpenStep<State> {
+  step(reads: Reads<State>, signal: AbortSignal): OpenStep<State> {
     signal.throwIfAborted();
     // A step may read any number of keys at once.
     setMaxListeners(0, signal);
-    return new OpenStep(this.instance.definition, signal, (key) => unlessAborted(signal, this.instance.states.current(key)));
+    return new OpenStep(this.instance.definition, signal, {
+      one: (key) => unlessAborted(signal, reads.current(key)),
+      together: (keys) => unlessAborted(signal, reads.together(keys, signal)),
+      reads,
+    });
   }
 
   async commit({ events, guards }: { events: NewEvent[]; guards: Guards }, signal: AbortSignal): Promise<Receipt[]> {
@@ -149,8 +156,8 @@ export class Decisions<State> {
   /** Nothing if the log must be asked again whether the decision was made. */
   private async make(decision: Decision<State>, asked: Asked, turn: Turn<State>): Promise<Decided | Declined | undefined> {
     let declined: Declined | undefined;
-    const run = async () => {
-      const step = this.step(asked.signal);
+    const run = async (reads: Reads<State>) => {
+      const step = this.step(reads, asked.signal);
       declined = undefined;
       await step.take(decision).catch((error: unknown) => {
         if (!(error instanceof Declined)) throw error;
@@ -160,13 +167,13 @@ export class Decisions<State> {
         // The result may hold values that were read without a guard, so a forgetting makes the step run again.
         [step.result, step.hasSeenStates] = [keepingNumbers(step.result), true];
       } else if (step.events.length === 0 && !(asked.id && declined)) {
-        // Nothing is committed, so nothing has to hold.
+        // Nothing is committed, so nothing is guarded.
         step.read.clear();
       }
       return step;
     };
     for (;;) {
-      const step = await turn.step(run);
+      const step = await turn.step(run, asked.signal, asked.call.awaited);
       try {
         if (step.events.length > 0 || asked.keepsResult || (asked.id && declined)) return await this.write(step, declined, asked);
         // It may have found nothing to do because another copy has done it.

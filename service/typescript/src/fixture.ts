@@ -9,7 +9,7 @@ import { type Requested, answered } from "./calls.js";
 import { checkpointOf, markIn } from "./changes.js";
 import type { Decision, Definition } from "./definition.js";
 import { Inconsistent, Refused } from "./errors.js";
-import { type AnyEvents, type Event, type EventOf, type NewEvent, type NewEventOf, withNumbers } from "./events.js";
+import { type AnyEvents, type Event, type EventOf, type NewEvent, type NewEventOf, listed, withNumbers } from "./events.js";
 import { type Numbers, asData, keepingNumbers, parse, snapshot, stringify } from "./exact.js";
 import { CALL_REQUESTED, FACT, stepName, withFacts } from "./ids.js";
 import { checkBatch, checkData, checkEvents, checkName } from "./limits.js";
@@ -62,6 +62,11 @@ export class Fixture<State, Events = AnyEvents, Result = Event> {
   /** The state of a key. */
   state(key: string): Readonly<State> {
     return this.folded(key).state;
+  }
+
+  /** The states of keys, in their order. */
+  states(keys: Iterable<string>): Readonly<State>[] {
+    return listed(keys).map((key) => this.state(key));
   }
 
   /** Runs the handler of an event. A new one is added to the log first. */
@@ -138,7 +143,11 @@ export class Fixture<State, Events = AnyEvents, Result = Event> {
 
   private async step(decision: Decision<State>, cause?: Event, keep?: (result: unknown) => void): Promise<Result[]> {
     const [{ name, folds }, known] = [this.definition, (key: string, until?: number) => Promise.resolve(this.folded(key, until))];
-    const step = new OpenStep(this.definition, new AbortController().signal, known, cause && (() => known(cause.key, cause.position)));
+    const step = new OpenStep(this.definition, new AbortController().signal, {
+      one: known,
+      together: (keys) => Promise.all(keys.map((key) => known(key))),
+      atEvent: cause && (() => known(cause.key, cause.position)),
+    });
     await step.take(decision);
     keep?.(step.result);
     const { events, guards } = step.demands(stepName(name, cause?.id ?? `decision-${this.events.length}`), [...folds.keys()]);
@@ -158,7 +167,7 @@ export class Fixture<State, Events = AnyEvents, Result = Event> {
       const fold = this.definition.folds.get(event.type);
       return fold ? fold(state, this.definition.formed(event)) : state;
     };
-    return { state: events.reduce(apply, this.definition.initial()), version: events.length };
+    return { state: events.reduce(apply, this.definition.initial()), version: events.length, since: 0, through: 0 };
   }
 
   private publish(event: NewEvent): Event {

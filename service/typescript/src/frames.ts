@@ -41,6 +41,8 @@ export interface Page {
   events?: Event[];
   heads?: Head[];
   more?: boolean;
+  /** The link adds the size of the message that it came in. */
+  messageBytes: number;
 }
 
 export interface Receipts {

@@ -8,6 +8,7 @@
 import { AsyncLocalStorage } from "node:async_hooks";
 
 import type { Head } from "./frames.js";
+import type { Reads } from "./reads.js";
 
 // A step with more guards fails, so further ones need not be kept. Work that outlives its step may read for ever.
 const GUARDS_MAX = 1024;
@@ -18,48 +19,36 @@ export interface Guards {
   only?: { keys: string[]; types: string[] };
 }
 
-// Following steps through their promises slows the whole process, so it begins with the first read that may be a step's.
-let running: AsyncLocalStorage<Reach> | undefined;
-// The steps that began before that, and still run.
-const unfollowed = new Set<Reach>();
+// That of the step whose function runs, also in the work that it has started.
+const running = new AsyncLocalStorage<Reach>();
 
 /** What a step has read past its own methods. */
 export class Reach {
   /** Whether every event of the step's keys counts. */
   isWhole = false;
-  /** A state was read through the service while the step ran unfollowed, so it must run again. */
-  mayLackGuards = false;
   /** The keys whose states it has read through its service, with the first versions that it saw. */
   readonly states = new Map<string, number>();
 
-  constructor(readonly service: string) {}
+  /** Its reads through the service go through `reads`, too. A fixture's step has none. */
+  constructor(readonly service: string, readonly reads?: Reads<unknown>) {}
 
   noteState(key: string, version: number): void {
     if (!this.states.has(key) && this.states.size <= GUARDS_MAX) this.states.set(key, version);
   }
 
   /** Runs a step's function, and finds out what it reads. */
-  async watch(work: () => unknown): Promise<unknown> {
-    if (running) return running.run(this, work);
-    unfollowed.add(this);
-    try {
-      return await work();
-    } finally {
-      unfollowed.delete(this);
-    }
+  watch(work: () => Promise<void>): Promise<void> {
+    return running.run(this, work);
   }
 }
 
-/** To be called when such a read begins. Returns the step that makes it, if that is known. */
+/** The step of this service that makes the present call, if any. */
 export function readerOfState(service: string): Reach | undefined {
-  if (unfollowed.size > 0) running ??= new AsyncLocalStorage();
-  const reach = running?.getStore();
-  if (!reach) for (const it of unfollowed) it.mayLackGuards ||= it.service === service;
+  const reach = running.getStore();
   return reach?.service === service ? reach : undefined;
 }
 
 export function noteReadOfEvents(): void {
-  running ??= new AsyncLocalStorage();
   const reach = running.getStore();
-  for (const it of reach ? [reach] : unfollowed) it.isWhole = true;
+  if (reach) reach.isWhole = true;
 }

@@ -22,6 +22,7 @@ import { type Settings, refusal } from "./link.js";
 import { asStored, isPredictable } from "./own-events.js";
 import { tellOfPassedOver } from "./passed-over.js";
 import { Personal } from "./personal.js";
+import type { Reads } from "./reads.js";
 import { Skips, States } from "./states.js";
 import { type Known, OpenStep } from "./step.js";
 import { DECISIONS_YIELD_AT, HANDLERS_YIELD_AT, Turn, Turns } from "./turns.js";
@@ -210,7 +211,7 @@ export class Instance<State> extends Client {
     let name = stepName(this.source, delivery.event.id);
     await new Turn(this.turns, this.states, this, this.turnsOfDecisions).during(async (turn) => {
       for (;;) {
-        const step = await turn.step(() => this.run(delivery));
+        const step = await turn.step((reads) => this.run(delivery, reads), delivery.dropped.signal);
         const sent = this.complete(delivery, step, name);
         const answer = await delivery.answers.take();
         if (answer?.kind === "rejected" && TAKEN.includes(answer.reason) && (await this.isOfAnother(name, delivery))) {
@@ -283,9 +284,14 @@ export class Instance<State> extends Client {
     }
   }
 
-  private async run({ event, dropped: { signal } }: Delivery): Promise<OpenStep<State>> {
-    const paced = (known: Promise<Known<State>>) => known.finally(() => this.handlers.pace());
-    const step = new OpenStep(this.definition, signal, (key) => paced(this.states.cached(key)), () => paced(this.at(event)));
+  private async run({ event, dropped: { signal } }: Delivery, reads: Reads<State>): Promise<OpenStep<State>> {
+    const paced = <T>(reading: Promise<T>) => reading.finally(() => this.handlers.pace());
+    const step = new OpenStep(this.definition, signal, {
+      one: (key) => paced(reads.cached(key)),
+      together: (keys) => paced(reads.together(keys, signal)),
+      atEvent: () => paced(this.at(event)),
+      reads,
+    });
     const handler = this.definition.handlers.get(event.type);
     const formed = handler && (await this.unlessSkipped(event));
     try {
@@ -310,7 +316,7 @@ export class Instance<State> extends Client {
 
   private at(event: Event): Promise<Known<State>> {
     this.readsAtEvents = true;
-    return this.statesAtEvents.at(event);
+    return this.statesAtEvents.at(event.key, event.version);
   }
 
   /** Returns the events as they were sent. */

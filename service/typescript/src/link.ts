@@ -10,6 +10,8 @@ import type { End, FromSocket, Order, ToSocket } from "./socket.js";
 import { Latch, Queue } from "./waiting.js";
 
 const REDIRECTS_MAX = 4;
+// The socket is told of taken messages in steps of this size, since each telling wakes its thread.
+const TAKEN_TOLD_BYTES = 1 << 20;
 const NO_TROUBLE = "it has not answered";
 
 /** How a client reaches its buses. */
@@ -62,6 +64,8 @@ export class Link {
   private readonly closing = new AbortController();
   private numbers = 0;
   private failures = 0;
+  /** Of the present connection's messages, and not yet told to its socket. */
+  private bytesTaken = 0;
   private hasNoThread = false;
   private ready = new Latch();
   private receive?: (message: FromSocket) => void;
@@ -176,7 +180,7 @@ export class Link {
   /** One connection; returns why it has ended. */
   private connect(open: (order: Order) => void): Promise<Error> {
     if (this.isLeaving) return Promise.resolve(new Lost("this client is closed"));
-    const [{ port1: port, port2 }, { headers, ca, numbers, blockedMaxMs = Infinity }] = [new MessageChannel(), this.settings];
+    const [{ port1: port, port2 }, { headers, ca, blockedMaxMs = Infinity }] = [new MessageChannel(), this.settings];
     open({ port: port2, address: this.address, headers, ca, hello: JSON.stringify(this.owner.hello()), blockedMaxMs });
     return new Promise((resolve) => {
       const end = (why: Error) => {
@@ -191,7 +195,7 @@ export class Link {
         try {
           if (this.hangUp !== end) return;
           if (message === true) this.begin(port).catch(end);
-          else if (typeof message === "string") for (const frame of [parse(message, numbers)].flat() as Frame[]) this.hear(frame);
+          else if (typeof message === "string") this.take(message, port);
           else end(this.explained(message));
         } catch (error) {
           end(error as Error);
@@ -217,6 +221,17 @@ export class Link {
     return leader ? new Redirected(leader) : new Lost(why);
   }
 
+  private take(message: string, port: MessagePort): void {
+    if ((this.bytesTaken += message.length) >= TAKEN_TOLD_BYTES) {
+      port.postMessage(this.bytesTaken satisfies ToSocket);
+      this.bytesTaken = 0;
+    }
+    for (const frame of [parse(message, this.settings.numbers)].flat() as Frame[]) {
+      if (frame.kind === "events") frame.messageBytes = message.length;
+      this.hear(frame);
+    }
+  }
+
   private hear(frame: Frame): void {
     const request = ("request" in frame ? frame.request : undefined) ?? NOTICE;
     if (frame.kind === "pong") this.port?.postMessage(null satisfies ToSocket);
@@ -227,6 +242,7 @@ export class Link {
 
   private end(): void {
     this.port = this.hangUp = undefined;
+    this.bytesTaken = 0;
     if (this.ready.isOpen) this.ready = new Latch();
     for (const answers of this.answers.values()) answers.put(undefined);
     this.answers.clear();

@@ -17,8 +17,6 @@ export class RecentlyUsed<Value> {
   private oldest?: Place<Value>;
   private newest?: Place<Value>;
 
-  constructor(private readonly sizeMax: number) {}
-
   get size(): number {
     return this.places.size;
   }
@@ -32,18 +30,21 @@ export class RecentlyUsed<Value> {
     for (const { value } of this.places.values()) yield value;
   }
 
-  /** Returns the key that was dropped to make room, if any. */
-  use(key: string, value: Value): string | undefined {
+  /** Of the keys that fit, the one that was used longest ago. */
+  findOldest(fits: (key: string) => boolean): string | undefined {
+    let place = this.oldest;
+    while (place && !fits(place.key)) place = place.newer;
+    return place?.key;
+  }
+
+  use(key: string, value: Value): void {
     const [former, place]: [Place<Value> | undefined, Place<Value>] = [this.places.get(key), { key, value }];
     if (former) this.unlink(former);
     place.older = this.newest;
     if (this.newest) this.newest.newer = place;
     this.newest = place;
     this.oldest ??= place;
-    if (this.places.set(key, place).size <= this.sizeMax) return undefined;
-    const dropped = this.oldest.key;
-    this.delete(dropped);
-    return dropped;
+    this.places.set(key, place);
   }
 
   delete(key: string): void {

@@ -12,10 +12,11 @@ import { readerOfState } from "./guards.js";
 import type { Health } from "./health.js";
 import { Outside, type OutsideOptions } from "./outside.js";
 import type { ReadModel, ReadModelOptions } from "./read-models.js";
+import { Reads } from "./reads.js";
 import { type Request, recordOf } from "./recorded.js";
 import { Runner } from "./runner.js";
 import { noteDefinition } from "./step-report.js";
-import type { HandlerStep, Known, SchedulingStep } from "./step.js";
+import type { HandlerStep, SchedulingStep } from "./step.js";
 import { Latch } from "./waiting.js";
 
 const NAME_BYTES_MAX = 64;
@@ -157,15 +158,28 @@ export class Service<State, Events = AnyEvents> extends Bus<Events> {
 
   /** The state of a key as it is now. Do not change it. Within a step, it is guarded as that of `Step.state` is. */
   async state(key: string): Promise<Readonly<State>> {
-    const reader = readerOfState(this[CLIENT].source);
-    const { state, version } = await current(this[CLIENT], key);
-    reader?.noteState(key, version);
+    const [runner, reads] = [this[CLIENT], readsOf(this[CLIENT])];
+    const { state, version } = await runner.inTime(() => reads.current(key), reads.awaited);
+    readerOfState(runner.source)?.noteState(key, version);
     return state;
   }
 
-  /** The same without a guard: later events of the key do not make a step run again. */
+  /**
+   * The states of keys in their order, at one position of the log that is no older than the call. Later events do not change them.
+   * Within a step, they are guarded as those of `step.states` are.
+   */
+  async states(keys: Iterable<string>): Promise<Readonly<State>[]> {
+    const [runner, reads, names] = [this[CLIENT], readsOf(this[CLIENT]), listed(keys)];
+    const found = await runner.inTime((signal) => reads.together(names, signal), reads.awaited);
+    const reader = readerOfState(runner.source);
+    found.forEach(({ version }, n) => reader?.noteState(names[n] as string, version));
+    return found.map(({ state }) => state);
+  }
+
+  /** The state of a key without a guard: a step commits although the key has later events. All that it reads still holds at one position. */
   async stateUnguarded(key: string): Promise<Readonly<State>> {
-    return (await current(this[CLIENT], key)).state;
+    const reads = readsOf(this[CLIENT]);
+    return (await this[CLIENT].inTime(() => reads.unguarded(key), reads.awaited)).state;
   }
 
   /**
@@ -204,9 +218,11 @@ export class Service<State, Events = AnyEvents> extends Bus<Events> {
   }
 }
 
-function current<State>(runner: Runner<State>, key: string): Promise<Known<State>> {
-  runner.definition.demandStates();
-  return runner.inTime(() => runner.states.current(key));
+/** Those of the step that makes the present call, or else its own. */
+function readsOf<State>({ definition, source, states }: Runner<State>): Reads<State> {
+  definition.demandStates();
+  const reads = readerOfState(source)?.reads as Reads<State> | undefined;
+  return reads?.states === states && !reads.hasEnded ? reads : new Reads(states);
 }
 
 function whileStopped<State>({ running, isSpent, definition }: Runner<State>, what: string): Definition<State> {

@@ -14,6 +14,8 @@ takeBack();
 
 // A third of the shortest heartbeat deadline that a bus has by default.
 const PING_EVERY_MS = 500;
+// The socket is not read while so much waits for the link. Open deliveries and reads seldom reach it, so a handler may still block.
+const INBOX_BYTES_MAX = 64 << 20;
 
 export interface Order {
   port: MessagePort;
@@ -33,8 +35,11 @@ export interface End {
   location?: string;
 }
 
-/** A message for the bus, a delivery that is to be extended no more, or only a sign of life. Closing the port ends the socket. */
-export type ToSocket = string | { position: number; token: Token } | null;
+/**
+ * A message for the bus, a delivery that is to be extended no more, how many bytes the link has taken, or only a sign of life.
+ * Closing the port ends the socket.
+ */
+export type ToSocket = string | { position: number; token: Token } | number | null;
 
 /** That it is open, a message of the bus, or its end. */
 export type FromSocket = true | string | End;
@@ -56,6 +61,7 @@ class Socket {
   // When the bus and the link last gave a sign of life.
   private heard = 0;
   private pulse = 0;
+  private inboxBytes = 0;
   private stream?: Duplex;
   private pinging?: NodeJS.Timeout;
   private extending?: NodeJS.Timeout;
@@ -81,6 +87,7 @@ class Socket {
   private obey(message: ToSocket): void {
     this.pulse = performance.now();
     if (typeof message === "string") this.send(message);
+    else if (typeof message === "number") this.countInbox(-message);
     else if (message && isSame(message.token, this.open.get(message.position))) this.open.delete(message.position);
   }
 
@@ -96,10 +103,21 @@ class Socket {
   private hear(text: string): void {
     this.heard = performance.now();
     this.port.postMessage(text satisfies FromSocket);
+    this.countInbox(text.length);
     try {
       for (const frame of [JSON.parse(text) as Frame | Frame[]].flat()) this.note(frame);
     } catch (error) {
       this.end({ why: String(error) });
+    }
+  }
+
+  private countInbox(bytes: number): void {
+    this.inboxBytes += bytes;
+    if (this.inboxBytes > INBOX_BYTES_MAX) this.socket.pause();
+    else if (this.socket.isPaused) {
+      // That silence was not the bus's.
+      this.heard = performance.now();
+      this.socket.resume();
     }
   }
 
@@ -115,7 +133,7 @@ class Socket {
 
   private ping(): void {
     const late = performance.now() - this.silenceMaxMs;
-    if (this.heard < late) return this.end({ why: "it has fallen silent" });
+    if (this.heard < late && !this.socket.isPaused) return this.end({ why: "it has fallen silent" });
     if (this.pulse + this.blockedMaxMs < late) return this.end({ why: `this program's event loop was blocked for more than ${this.blockedMaxMs} ms` });
     this.socket.send('{"kind":"ping","nonce":0}');
     this.pinging = setTimeout(() => this.ping(), Math.min(PING_EVERY_MS, this.silenceMaxMs / 3));

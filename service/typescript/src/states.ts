@@ -1,15 +1,26 @@
-/** The state of each key, as a fold over its events. It is only a cache: the log has all that it is made of. */
+/**
+ * The state of each key, as a fold over its events. It is only a cache: the log has all that it is made of.
+ *
+ * A state weighs as much as the events that were folded into it. Whenever that has doubled, the state is measured, and weighs no more than
+ * it has. So a small state with a long history stays light, and measuring costs about as much as folding.
+ */
 
 import type { Client, KeyPage } from "./client.js";
+import { sizeOf } from "./copies.js";
 import type { Definition } from "./definition.js";
 import type { DroppedTypes } from "./dropped-types.js";
 import { LogReplaced } from "./errors.js";
 import type { Event } from "./events.js";
 import type { FoldReport, How } from "./fold-report.js";
 import { RecentlyUsed } from "./recently-used.js";
+import { NOT_COPIED, Snapshot } from "./snapshots.js";
 import type { Known } from "./step.js";
 
 const KEYS_MAX = 100_000;
+// An instance has two caches. With its deliveries and reads, it stays under 512 MiB.
+const STATES_BYTES_MAX = 128 << 20;
+// A lighter state is not worth measuring.
+const MEASURED_FROM_BYTES = 1024;
 
 interface Entry<State> extends Known<State> {
   /** The key has this version or a later one. */
@@ -21,6 +32,9 @@ interface Entry<State> extends Known<State> {
   /** When the latest read began that reached the key's end. */
   asked: number;
   isDoubted: boolean;
+  weight: number;
+  /** The weight at which it is measured next. */
+  measuredAt: number;
 }
 
 /** The events that administrators let a service do without. */
@@ -42,8 +56,14 @@ export class States<State> {
   /** It grows at each forgetting, and whenever all states are dropped or doubted. What was read before that must not be used. */
   generation = 0;
   report?: FoldReport;
-  private readonly entries = new RecentlyUsed<Entry<State>>(KEYS_MAX);
+  private readonly entries = new RecentlyUsed<Entry<State>>();
   private readonly reading = new Map<string, Promise<void>>();
+  /** How many callers wait for each key. */
+  private readonly wanted = new Map<string, number>();
+  private readonly snapshots = new Set<Snapshot<State>>();
+  /** The latest end of the log that a page has told of. */
+  private end = 0;
+  private weight = 0;
   private clock = 0;
   private forgetting = 0;
 
@@ -71,13 +91,47 @@ export class States<State> {
     return this.fetch(key, (it) => it.asked > now || (it.version >= it.head && !it.isDoubted));
   }
 
-  /** Up to and with this event. A cache that is asked so is asked in no other way, since no fold can be undone. */
-  async at({ key, version }: Event): Promise<Known<State>> {
+  /** Up to and with this version. A cache that is asked so is asked in no other way, since no fold can be undone. */
+  async at(key: string, version: number): Promise<Known<State>> {
     for (;;) {
       const known = await this.fetch(key, (it) => it.version >= version, version);
       if (known.version === version) return known;
       this.drop(key);
     }
+  }
+
+  /** It watches these keys, or all, until it is closed. */
+  openSnapshot(keys?: ReadonlySet<string>): Snapshot<State> {
+    const snapshot = new Snapshot<State>(keys);
+    this.snapshots.add(snapshot);
+    return snapshot;
+  }
+
+  closeSnapshot(snapshot: Snapshot<State>): void {
+    snapshot.isVoid = true;
+    this.snapshots.delete(snapshot);
+  }
+
+  /** Gives a new snapshot its position. */
+  async locate(snapshot: Snapshot<State>, signal: AbortSignal): Promise<void> {
+    this.definition.demandStates();
+    if (snapshot.position !== undefined) return;
+    const end = await this.client.repeated(() => this.client.catchUp(), signal);
+    // A later page may have overtaken that response.
+    snapshot.position = Math.max(end, this.end);
+  }
+
+  /** A state that no fold changes. Nothing if the snapshot is void. */
+  async onSnapshot(snapshot: Snapshot<State>, key: string): Promise<Known<State> | undefined> {
+    const { position, kept } = snapshot;
+    if (snapshot.isVoid || position === undefined) return undefined;
+    let known = kept.get(key);
+    if (!known) {
+      const entry = await this.fetch(key, (it) => it.through >= position || kept.has(key) || snapshot.isVoid);
+      known = kept.get(key) ?? snapshot.keep(key, entry);
+    }
+    if (known.state === NOT_COPIED && !snapshot.isVoid) known.state = await this.foldAnew(key, known.version);
+    return snapshot.isVoid ? undefined : (known as Known<State>);
   }
 
   /** Whether a key is known to have a later event of a folded type, or of any type if it `isWhole`. */
@@ -97,9 +151,10 @@ export class States<State> {
     this.entry(key).version = version;
   }
 
-  /** Applies an event, unless its key's state lacks the one before it, which has the version `previous`. */
+  /** Applies an event, unless its key's state lacks the one before it, which has the version `previous`, or a snapshot holds it. */
   offer(event: Event, previous: number, how: How = "live"): void {
-    if (this.definition.folds.size > 0 && (this.entries.get(event.key)?.version ?? 0) >= previous) this.apply(this.entry(event.key), event, how);
+    const isNext = (this.entries.get(event.key)?.version ?? 0) >= previous;
+    if (this.definition.folds.size > 0 && isNext && !this.isHeld(event.key)) this.apply(this.entry(event.key), event, how);
     this.moved(event.key, event.version, event.type);
   }
 
@@ -118,10 +173,11 @@ export class States<State> {
 
   /** Keeps what was folded, and takes the heads back: a restore may undo those and still leave every event that was seen. */
   doubtAll(): void {
-    this.generation++;
+    this.nextGeneration();
+    this.end = 0;
     for (const entry of this.entries.values()) {
       entry.version = entry.head = entry.changed = entry.seen;
-      [entry.asked, entry.isDoubted] = [0, true];
+      [entry.asked, entry.through, entry.isDoubted] = [0, 0, true];
     }
   }
 
@@ -132,8 +188,10 @@ export class States<State> {
     } else {
       if (this.entries.size > 0) this.report?.dropped();
       this.entries.clear();
+      this.weight = 0;
     }
-    [this.generation, this.forgetting] = [this.generation + 1, forgetting];
+    this.forgetting = forgetting;
+    this.nextGeneration();
   }
 
   /** Folds the whole log. If states are dropped meanwhile, it begins again. */
@@ -154,6 +212,21 @@ export class States<State> {
     }
   }
 
+  private nextGeneration(): void {
+    this.generation++;
+    for (const snapshot of this.snapshots) this.closeSnapshot(snapshot);
+  }
+
+  private isHeld(key: string): boolean {
+    for (const snapshot of this.snapshots) if (snapshot.position === undefined && snapshot.watches(key)) return true;
+    return false;
+  }
+
+  private async foldAnew(key: string, version: number): Promise<State> {
+    if (version === 0) return this.definition.initial();
+    return (await new States(this.definition, this.client, this.skips, this.dropped).at(key, version)).state;
+  }
+
   private rebuildWith(event: Event, previous: Map<string, number>): void {
     try {
       this.offer(event, previous.get(event.key) ?? 0, "rebuilt");
@@ -168,7 +241,14 @@ export class States<State> {
     for (let entry; !(entry = this.entries.get(key)) || !suffices(entry); ) {
       // One read of a key at a time: those who wait may find that it was enough for them, too.
       if (!this.reading.has(key)) this.reading.set(key, this.client.repeated(() => this.readOn(key, until)).finally(() => this.reading.delete(key)));
-      await this.reading.get(key);
+      this.wanted.set(key, (this.wanted.get(key) ?? 0) + 1);
+      try {
+        await this.reading.get(key);
+      } finally {
+        const others = (this.wanted.get(key) ?? 1) - 1;
+        if (others > 0) this.wanted.set(key, others);
+        else this.wanted.delete(key);
+      }
     }
     return this.entry(key);
   }
@@ -185,10 +265,11 @@ export class States<State> {
     }
   }
 
-  private take(entry: Entry<State>, { events, head, hasMore }: KeyPage, asked: number, until: number): void {
-    entry.head = Math.max(entry.head, head);
+  private take(entry: Entry<State>, { events, head, hasMore, position }: KeyPage, asked: number, until: number): void {
+    [entry.head, this.end] = [Math.max(entry.head, head), Math.max(this.end, position)];
     for (const event of events) if (event.version <= until) this.apply(entry, event, "hydrated");
     if (!hasMore || (events.at(-1)?.version ?? 0) >= until) Object.assign(entry, { version: Math.max(entry.version, until), asked, isDoubted: false });
+    if (!hasMore) entry.through = Math.max(entry.through, position);
   }
 
   private apply(entry: Entry<State>, event: Event, how: How): void {
@@ -199,6 +280,8 @@ export class States<State> {
     }
     const fold = this.definition.folds.get(event.type);
     if (fold) {
+      for (const snapshot of this.snapshots) snapshot.beforeFold(event.key, event.position, entry, entry.weight);
+      entry.since = event.position;
       try {
         entry.state = fold(entry.state, this.definition.formed(event));
       } catch (error) {
@@ -209,19 +292,46 @@ export class States<State> {
       }
       entry.changed = Math.max(entry.changed, event.version);
       this.report?.applied(event, entry.version, how, this.forgetting, entry.state, fold);
+      this.weigh(entry, event);
     }
     entry.version = entry.seen = event.version;
   }
 
   private entry(key: string): Entry<State> {
-    const entry = this.entries.get(key) ?? { state: this.definition.initial(), version: 0, head: 0, changed: 0, seen: 0, asked: 0, isDoubted: false };
-    const dropped = this.entries.use(key, entry);
-    if (dropped) this.report?.dropped(dropped);
+    const known = this.entries.get(key);
+    const entry = known ?? newEntry(this.definition.initial());
+    this.entries.use(key, entry);
+    if (!known) this.makeRoom(key);
     return entry;
   }
 
+  private weigh(entry: Entry<State>, { key, id, data, attributes }: Event): void {
+    const added = sizeOf(data) + sizeOf(attributes) + id.length;
+    let weight = entry.weight + added;
+    if (weight >= entry.measuredAt) {
+      weight = sizeOf(entry.state, weight, added);
+      entry.measuredAt = Math.max(2 * weight, weight + MEASURED_FROM_BYTES);
+    }
+    [this.weight, entry.weight] = [this.weight + weight - entry.weight, weight];
+    this.makeRoom(key);
+  }
+
+  /** Drops the states that were used longest ago. One that is being read stays, or its read would never end. */
+  private makeRoom(inUse: string): void {
+    while (this.entries.size > KEYS_MAX || this.weight > STATES_BYTES_MAX) {
+      const oldest = this.entries.findOldest((key) => key !== inUse && !this.wanted.has(key));
+      if (oldest === undefined) return;
+      this.drop(oldest);
+    }
+  }
+
   private drop(key: string): void {
+    this.weight -= this.entries.get(key)?.weight ?? 0;
     this.entries.delete(key);
     this.report?.dropped(key);
   }
+}
+
+function newEntry<State>(state: State): Entry<State> {
+  return { state, version: 0, since: 0, through: 0, head: 0, changed: 0, seen: 0, asked: 0, isDoubted: false, weight: 0, measuredAt: MEASURED_FROM_BYTES };
 }

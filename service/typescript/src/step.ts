@@ -5,12 +5,13 @@ import { isDeepStrictEqual } from "node:util";
 import { type Call, requested } from "./calls.js";
 import type { Decision, Definition } from "./definition.js";
 import { BusError } from "./errors.js";
-import type { AnyEvents, Event, NewEvent } from "./events.js";
+import { type AnyEvents, type Event, type NewEvent, listed } from "./events.js";
 import { keepingNumbers } from "./exact.js";
 import { type Guards, Reach } from "./guards.js";
 import { CALL_REQUESTED } from "./ids.js";
 import { marked } from "./large-numbers.js";
 import { OpenReads } from "./open-reads.js";
+import type { Reads } from "./reads.js";
 import { CANCELLED, type Due, SET, cancelling, setting } from "./schedule.js";
 import { IS_REPORTING, StepReport } from "./step-report.js";
 
@@ -33,8 +34,10 @@ export interface DecisionStep<State, Events = AnyEvents> extends Step<State, Eve
   call(outside: string, key: string, call: Call<keyof Events & string>): void;
 }
 
-/** The step that a decision or a timer gets. It is an interface of its own, so that a test's own `DecisionStep` needs no timers. */
+/** The step that a decision or a timer gets. It is an interface of its own, so that a test's own `DecisionStep` needs none of this. */
 export interface SchedulingStep<State, Events = AnyEvents> extends DecisionStep<State, Events> {
+  /** The states of keys in their order, fetched together at one position of the log. Each is guarded as that of `state` is. */
+  states(keys: Iterable<string>): Promise<Readonly<State>[]>;
   /** Has the bus append an event once, when it is due. The timer replaces the one that this service has under the same key and name,
    * but not one of this very step. */
   schedule<T extends keyof Events & string>(type: T, key: string, data: Events[T], due: Due): void;
@@ -55,6 +58,18 @@ export interface HandlerStep<State, Events = AnyEvents> extends DecisionStep<Sta
 export interface Known<State> {
   state: State;
   version: number;
+  /** The position of the last event that was folded into it. */
+  since: number;
+  /** An end of the log up to which it lacks no event. It holds at all positions from `since` to this. */
+  through: number;
+}
+
+/** Where a step gets its states. */
+export interface StateSource<State> {
+  one(key: string): Promise<Known<State>>;
+  together(keys: string[]): Promise<Known<State>[]>;
+  atEvent?: () => Promise<Known<State>>;
+  reads?: Reads<State>;
 }
 
 export class OpenStep<State> implements HandlerStep<State>, SchedulingStep<State> {
@@ -73,25 +88,27 @@ export class OpenStep<State> implements HandlerStep<State>, SchedulingStep<State
   constructor(
     private readonly definition: Definition<State>,
     readonly signal: AbortSignal,
-    private readonly known: (key: string) => Promise<Known<State>>,
-    private readonly atEvent?: () => Promise<Known<State>>,
+    private readonly source: StateSource<State>,
   ) {
-    this.reach = new Reach(definition.name);
+    this.reach = new Reach(definition.name, source.reads as Reads<unknown> | undefined);
   }
 
   async state(key: string): Promise<State> {
     const reportRead = this.report?.reading(key);
-    const { state, version } = await this.openReads.track(this.known(key));
-    reportRead?.(version);
-    if (!this.read.has(key) && !this.hasEnded) this.read.set(key, version);
-    this.hasSeenStates = true;
-    return state;
+    return this.guarded(key, await this.openReads.track(this.source.one(key)), reportRead);
+  }
+
+  async states(keys: Iterable<string>): Promise<State[]> {
+    const names = listed(keys);
+    const reportReads = names.map((key) => this.report?.reading(key));
+    const found = await this.openReads.track(this.source.together(names));
+    return found.map((known, n) => this.guarded(names[n] as string, known, reportReads[n]));
   }
 
   async stateAtEvent(): Promise<State> {
-    if (!this.atEvent) throw new BusError("this step handles no event; use `state`");
+    if (!this.source.atEvent) throw new BusError("this step handles no event; use `state`");
     this.hasSeenStates = true;
-    return (await this.openReads.track(this.atEvent())).state;
+    return (await this.openReads.track(this.source.atEvent())).state;
   }
 
   emit(type: string, key: string, data: unknown): void {
@@ -132,7 +149,7 @@ export class OpenStep<State> implements HandlerStep<State>, SchedulingStep<State
         this.result = await decision(this);
         await this.openReads.settled();
       });
-      // These were current when they were read, which is enough for a step that emits nothing.
+      // A step that emits nothing needs no guards for these: it is enough that they hold at one position.
       for (const [key, version] of this.events.length > 0 ? this.reach.states : []) {
         this.report?.reading(key)(version);
         this.read.set(key, Math.min(version, this.read.get(key) ?? version));
@@ -141,6 +158,7 @@ export class OpenStep<State> implements HandlerStep<State>, SchedulingStep<State
       this.hasSucceeded = true;
     } finally {
       this.hasEnded = true;
+      this.source.reads?.end();
       this.report?.end();
     }
     return this;
@@ -157,6 +175,13 @@ export class OpenStep<State> implements HandlerStep<State>, SchedulingStep<State
     const isNarrow = this.read.size > 0 && !this.reach.isWhole;
     const only = isNarrow ? { keys: [...this.read.keys()], types } : undefined;
     return { events, guards: { heads: [...left].map(([key, version]) => ({ key, version })), only } };
+  }
+
+  private guarded(key: string, { state, version }: Known<State>, reportRead?: (version: number) => void): State {
+    reportRead?.(version);
+    if (!this.read.has(key) && !this.hasEnded) this.read.set(key, version);
+    this.hasSeenStates = true;
+    return state;
   }
 
   private refuseLate(type: string, key: string): void {

@@ -9,6 +9,7 @@ import { Inconsistent, Refused } from "./errors.js";
 import { newId } from "./events.js";
 import { TAKEN, ofTick } from "./ids.js";
 import { withLineages } from "./lineages.js";
+import type { Reads } from "./reads.js";
 import type { Instance } from "./instance.js";
 import { unlessAborted, within } from "./waiting.js";
 
@@ -72,14 +73,14 @@ export class Ticker<State> {
     const request = new RequestNames(instance.source, `timer ${name}`, String(interval));
     const isAnswered = async () => (await instance.read(request.key, 0, [], signal)).version > 0;
     let restarts = 0;
-    const run = async () => {
+    const run = async (reads: Reads<State>) => {
       if (restarts++ >= RESTARTS_MAX) await this.keepsStartingAgain();
-      return decisions.step(signal).take((step) => timer.handler({ timer: name, time: interval * timer.everyUs }, step));
+      return decisions.step(reads, signal).take((step) => timer.handler({ timer: name, time: interval * timer.everyUs }, step));
     };
     return decisions.turn().during(async (turn) => {
       // The answer is read also after its commit: only an event that was read shows later that the log is another.
       while (!(await isAnswered())) {
-        const step = await turn.step(run);
+        const step = await turn.step(run, signal);
         // After a failure, even a tick that does nothing is kept, so that the log shows the recovery.
         if (step.events.length === 0 && step.read.size === 0 && !this.trouble) return;
         const { events, guards } = step.demands(request.correlation, instance.states.countedTypes());

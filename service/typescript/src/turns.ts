@@ -6,6 +6,7 @@
  */
 
 import type { Client } from "./client.js";
+import { Reads, runAtOnePosition } from "./reads.js";
 import type { States } from "./states.js";
 import type { OpenStep } from "./step.js";
 import { Latch, unlessAborted } from "./waiting.js";
@@ -95,13 +96,13 @@ export class Turn<State> {
   }
 
   /** Runs until a step has its turn, and nothing is known against it. Send that at once. */
-  async step(run: () => Promise<OpenStep<State>>): Promise<OpenStep<State>> {
+  async step(run: (reads: Reads<State>) => Promise<OpenStep<State>>, signal: AbortSignal, awaited?: Set<string>): Promise<OpenStep<State>> {
     for (const { states } = this; ; ) {
       const [generation, calls, began] = [states.generation, this.client.calls, performance.now()];
       if (this.runsInTurn === RUNS_IN_TURN_MAX) this.leave();
       if (this.ticket && ++this.runsInTurn === this.rivals.yieldsAt) this.rivals.pause(this.ticket);
       const lapse = this.ticket && setTimeout(() => this.leave(), LAPSE_AFTER_MS + 2 * this.tookMs);
-      const step = await run().finally(() => clearTimeout(lapse));
+      const step = await runAtOnePosition(new Reads(states, awaited), signal, run).finally(() => clearTimeout(lapse));
       this.tookMs = performance.now() - began;
       // It may also have read through its service, without a guard.
       const hasRead = step.hasSeenStates || (step.events.length > 0 && calls !== this.client.calls);
@@ -109,7 +110,7 @@ export class Turn<State> {
       if (this.ticket && !this.ticket.granted.isOpen) await unlessAborted(step.signal, this.ticket.granted.opened);
       if (step.hasSeenStates || step.events.length > 0) this.client.link.hearArrived();
       step.signal.throwIfAborted();
-      const isVoid = (hasRead && generation !== states.generation) || (step.reach.mayLackGuards && step.events.length > 0);
+      const isVoid = hasRead && generation !== states.generation;
       const isStale = [...step.read].some(([key, version]) => states.isPast(key, version, step.reach.isWhole));
       this.runs++;
       if (!isVoid && (!isStale || this.runs > QUIET_RUNS_MAX)) return step;

@@ -28,23 +28,6 @@ export class Latch {
   }
 }
 
-/** Lets a number of tasks run at once. The others begin in the order in which they came. */
-export class Semaphore {
-  private readonly waiting: (() => void)[] = [];
-
-  constructor(private free: number) {}
-
-  async run<T>(task: () => Promise<T>): Promise<T> {
-    if (--this.free < 0) await new Promise<void>((resolve) => this.waiting.push(resolve));
-    try {
-      return await task();
-    } finally {
-      this.free++;
-      this.waiting.shift()?.();
-    }
-  }
-}
-
 /** The result of some work, or an error after so many milliseconds. The work then sees its signal aborted. */
 export async function within<T>(ms: number, late: () => Error, work: (signal: AbortSignal) => Promise<T>): Promise<T> {
   const controller = new AbortController();

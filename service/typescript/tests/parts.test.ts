@@ -148,13 +148,14 @@ await test("a fixture returns results and feeds read models", async () => {
 });
 
 await test("the key that was used longest ago makes room", () => {
-  const [draw, keys] = [draws(2), new RecentlyUsed<number>(5)];
+  const [draw, keys] = [draws(2), new RecentlyUsed<number>()];
   let model: string[] = [];
   for (let round = 0; round < 2000; round++) {
     const key = String(draw(9));
     model = model.filter((other) => other !== key);
     if (draw(4) === 0) keys.delete(key);
-    else assert.equal(keys.use(key, round), model.push(key) > 5 ? model.shift() : undefined);
+    else keys.use(key, model.push(key));
+    assert.equal(keys.findOldest((it) => it !== "0"), model.find((it) => it !== "0"));
     assert.equal(keys.size, model.length);
   }
 });

@@ -58,6 +58,7 @@ struct Order {
     otherwise: String,
     end: Option<String>,
     renews: Option<String>,
+    totals: Option<u32>,
 }
 
 impl Service for Accounts {
@@ -136,10 +137,18 @@ impl Service for Accounts {
     }
 
     fn routes(&self) -> Vec<Route> {
-        vec![Route { method: Method::Get, path: "/state/{key}" }, Route { method: Method::Post, path: "/decide" }]
+        vec![
+            Route { method: Method::Get, path: "/state/{key}" },
+            Route { method: Method::Get, path: "/total/{count}" },
+            Route { method: Method::Post, path: "/decide" },
+        ]
     }
 
     fn request(&self, request: &Request, context: &mut Context<'_, Account>) -> Result<Response, Interrupt> {
+        if request.route == "/total/{count}" {
+            let total = total_of(serde_json::from_str(request.parameter("count"))?, false, context)?;
+            return Ok(Response::json(200, &json!({ "total": total })));
+        }
         if request.method == Method::Get {
             return Ok(Response::json(200, context.state(&Key::new(request.parameter("key"))?)?));
         }
@@ -205,6 +214,11 @@ impl Service for Accounts {
 
 /// Returns why the order is refused, if it is.
 fn carry_out(order: Order, context: &mut Context<'_, Account>) -> Result<Option<String>, Interrupt> {
+    if let Some(count) = order.totals {
+        let total = total_of(count, order.unguarded, context)?;
+        context.emit(EventType::of("Stated"), Key::of("statements"), &json!({ "balance": total }));
+        return Ok(None);
+    }
     if order.counts {
         let events = context.events(&order.account)?.len();
         context.emit(EventType::of("Stated"), Key::of("statements"), &json!({ "events": events }));
@@ -236,6 +250,15 @@ fn carry_out(order: Order, context: &mut Context<'_, Account>) -> Result<Option<
         Some("long") => Err(Interrupt::Failed("é".repeat(3 << 20))),
         Some(_) => Err(Interrupt::Failed("it fails".to_owned())),
     }
+}
+
+fn total_of(count: u32, is_unguarded: bool, context: &mut Context<'_, Account>) -> Result<i64, Interrupt> {
+    let mut total = 0;
+    for n in 0..count {
+        let key = Key::new(format!("k-{n}"))?;
+        total += if is_unguarded { context.state_unguarded(&key)?.balance } else { context.state(&key)?.balance };
+    }
+    Ok(total)
 }
 
 fn set_or_cancel(timer: &Value, key: Key, context: &mut Context<'_, Account>) -> Result<(), Interrupt> {

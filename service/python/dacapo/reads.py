@@ -1,0 +1,138 @@
+"""Sees to it that all states that a step reads hold at one position of the log.
+
+A step first runs on the cache. The bus checks the guarded states of a step that commits. The others must share a position with them.
+If that is not known, all are read again at one position. If one differs there, the step runs again on that snapshot, which serves any key.
+"""
+
+import asyncio
+from collections.abc import Awaitable, Callable, Container, Iterable
+from typing import Generic
+
+from .client import AwaitedKeys
+from .snapshots import Snapshot
+from .states import States
+from .step import Known, S, Step
+
+# Half of the reads that a client has in flight, so that a wide read does not hold up all others.
+KEYS_AT_ONCE = 64
+
+
+class Reads(Generic[S]):
+    """Those of one run of a step. After its end, they are no longer noted, and go to the cache."""
+
+    def __init__(self, states: States[S], awaited: AwaitedKeys, snapshot: Snapshot[S] | None = None) -> None:
+        self.states, self.awaited, self.snapshot = states, awaited, snapshot
+        self.has_ended = False
+        self._generation = states.generation
+        # Each key's first read, and its `since` then.
+        self._first: dict[str, tuple[Known[S], int]] = {}
+        self._never_guarded: set[str] = set()
+        # The run may have seen two states of one key.
+        self._has_changed = False
+
+    def current(self, key: str) -> Awaitable[Known[S]]:
+        return self._one(key, self.states.current)
+
+    def cached(self, key: str) -> Awaitable[Known[S]]:
+        return self._one(key, self.states.cached)
+
+    def unguarded(self, key: str) -> Awaitable[Known[S]]:
+        self._never_guarded.add(key)
+        return self.current(key)
+
+    async def together(self, keys: list[str]) -> list[Known[S]]:
+        """Copies of states at one position."""
+        found = await self._all_on(self.snapshot, keys) if self.snapshot else None
+        while found is None:
+            snapshot = self.states.open_snapshot(set(keys))
+            try:
+                found = await self._all_on(snapshot, keys)
+            finally:
+                self.states.close_snapshot(snapshot)
+        return [self._note(key, found[key]) for key in keys]
+
+    def end(self) -> None:
+        """To be called when the step's function has ended. A fold may have changed a state in its hands until now."""
+        self.has_ended = True
+        self._has_changed = self._has_changed or any(known.since != since for known, since in self._first.values())
+
+    async def have_held(self, guarded: Container[str]) -> bool:
+        """Whether the run counts. If not, `snapshot` is the one for the next run."""
+        unguarded = [key for key in self._first if key not in guarded or key in self._never_guarded]
+        if len(self._first) < 2 or not unguarded:
+            return True
+        if self._are_unchanged() and self._share_position(unguarded):
+            return True
+        self.close()
+        self.snapshot = self.states.open_snapshot(None)
+        found = await self._all_on(self.snapshot, self._first)
+        return found is not None and self._are_unchanged() and all(found[key].since == since for key, (_, since) in self._first.items())
+
+    def close(self) -> None:
+        if self.snapshot:
+            self.states.close_snapshot(self.snapshot)
+
+    def _are_unchanged(self) -> bool:
+        return not self._has_changed and self._generation == self.states.generation
+
+    def _share_position(self, unguarded: list[str]) -> bool:
+        """A guarded state holds up to the commit. `through` counts only while its state is the one that was read."""
+        newest = max(since for _, since in self._first.values())
+        return all(known.since == since and newest <= known.through for known, since in map(self._first.__getitem__, unguarded))
+
+    async def _one(self, key: str, from_cache: Callable[[str], Awaitable[Known[S]]]) -> Known[S]:
+        self.awaited[key] = None
+        try:
+            known = await self.states.on_snapshot(self.snapshot, key) if self.snapshot else None
+            known = known or await from_cache(key)
+        except Exception:
+            self.awaited.pop(key, None)
+            raise
+        self.awaited.pop(key, None)
+        return self._note(key, known)
+
+    def _note(self, key: str, known: Known[S]) -> Known[S]:
+        if not self.has_ended and self._first.setdefault(key, (known, known.since))[1] != known.since:
+            self._has_changed = True
+        return known
+
+    async def _all_on(self, snapshot: Snapshot[S], keys: Iterable[str]) -> dict[str, Known[S]] | None:
+        """None if the snapshot has become void."""
+        wanted, found = dict.fromkeys(keys), dict[str, Known[S]]()
+        left = iter(wanted)
+
+        async def read_on() -> None:
+            for key in left:
+                if not (known := await self.states.on_snapshot(snapshot, key)):
+                    return
+                found[key] = known
+                self.awaited.pop(key, None)
+
+        self.awaited.update(wanted)
+        await self.states.locate(snapshot)
+        readers = [asyncio.create_task(read_on()) for _ in range(min(KEYS_AT_ONCE, len(wanted)))]
+        try:
+            await asyncio.gather(*readers)
+        finally:
+            for reader in readers:
+                reader.cancel()
+        return None if snapshot.is_void else found
+
+
+async def run_at_one_position(states: States[S], awaited: AwaitedKeys, run: Callable[[Reads[S]], Awaitable[Step[S]]]) -> Step[S]:
+    """Returns the first run that counts, or raises what that raises."""
+    reads = Reads(states, awaited)
+    try:
+        while True:
+            try:
+                step = await run(reads)
+            except Exception:
+                # A function that has not ended has run out of time.
+                if not reads.has_ended or await reads.have_held(guarded=()):
+                    raise
+            else:
+                if await reads.have_held(step._read):
+                    return step
+            reads = Reads(states, awaited, reads.snapshot)
+    finally:
+        reads.close()
