@@ -298,11 +298,14 @@ def many_reads_wait_in_order(world):
     """Keep fewer reads open than a bus allows, and let the others wait in order. After `limit_reached`, later ones would overtake."""
     world.serve()
     service = world.service()
+    # A client may keep few reads open until it has seen that pages are small.
+    same([service.state(f"small-{n}") for n in range(30)], [0] * 30)
+    before = len(service.relay.all("read"))
     service.relay.hold("read")
     asked = [service.begin("state", key=f"k-{n}") for n in range(300)]
-    service.relay.until("read", 100)
+    service.relay.until("read", before + 100)
     service.relay.until("ping", len(service.relay.all("ping")) + 1)
-    assert len(service.relay.all("read")) < 256
+    assert len(service.relay.all("read")) - before < 256
     service.relay.release()
     same([service.outcome(n)["balance"] for n in asked], [0] * 300)
 

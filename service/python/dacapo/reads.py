@@ -18,7 +18,7 @@ KEYS_AT_ONCE = 64
 
 
 class Reads(Generic[S]):
-    """Those of one run of a step. After its end, they are no longer noted, and go to the cache."""
+    """Those of one run of a step. After its end, they are no longer noted, and get current states."""
 
     def __init__(self, states: States[S], awaited: AwaitedKeys, snapshot: Snapshot[S] | None = None) -> None:
         self.states, self.awaited, self.snapshot = states, awaited, snapshot
@@ -30,8 +30,13 @@ class Reads(Generic[S]):
         # The run may have seen two states of one key.
         self._has_changed = False
 
+    @property
+    def _is_lost(self) -> bool:
+        return self._has_changed and not self.has_ended
+
     def current(self, key: str) -> Awaitable[Known[S]]:
-        return self._one(key, self.states.current)
+        # A run that cannot count any more only shows its keys, so it need not wait for each of them.
+        return self._one(key, self.states.cached if self._is_lost and key not in self._first else self.states.current)
 
     def cached(self, key: str) -> Awaitable[Known[S]]:
         return self._one(key, self.states.cached)
@@ -54,7 +59,7 @@ class Reads(Generic[S]):
     def end(self) -> None:
         """To be called when the step's function has ended. A fold may have changed a state in its hands until now."""
         self.has_ended = True
-        self._has_changed = self._has_changed or any(known.since != since for known, since in self._first.values())
+        self._look_for_changes()
 
     async def have_held(self, guarded: Container[str]) -> bool:
         """Whether the run counts. If not, `snapshot` is the one for the next run."""
@@ -71,6 +76,9 @@ class Reads(Generic[S]):
     def close(self) -> None:
         if self.snapshot:
             self.states.close_snapshot(self.snapshot)
+
+    def _look_for_changes(self) -> None:
+        self._has_changed = self._has_changed or any(known.since != since for known, since in self._first.values())
 
     def _are_unchanged(self) -> bool:
         return not self._has_changed and self._generation == self.states.generation
@@ -92,8 +100,15 @@ class Reads(Generic[S]):
         return self._note(key, known)
 
     def _note(self, key: str, known: Known[S]) -> Known[S]:
-        if not self.has_ended and self._first.setdefault(key, (known, known.since))[1] != known.since:
-            self._has_changed = True
+        if self.has_ended:
+            return known
+        if first := self._first.get(key):
+            self._has_changed |= first[1] != known.since
+        else:
+            self._first[key] = known, known.since
+            # At each power of two, so that all looks together cost no more than the reads.
+            if len(self._first) > 2 and len(self._first).bit_count() == 1:
+                self._look_for_changes()
         return known
 
     async def _all_on(self, snapshot: Snapshot[S], keys: Iterable[str]) -> dict[str, Known[S]] | None:

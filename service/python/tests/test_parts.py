@@ -24,12 +24,14 @@ from uuid import UUID
 import pydantic
 from websockets.sync.server import serve
 
-from dacapo import BusError, Fixture, Inconsistent, NewEvent, Outcome, Refused, Service, Unreadable, ids
+from dacapo import BusError, Event, Fixture, Inconsistent, NewEvent, Outcome, Refused, Service, Unreadable, ids
 from dacapo.data import plain
 from dacapo.fold_report import canonical
 from dacapo.handlers import SLICE, Handlers
 from dacapo.outside import decoded
 from dacapo.queries import Queries
+from dacapo.read_window import READS_BYTES_MAX, READS_OPEN_MAX, ReadWindow
+from dacapo.states import STATES_BYTES_MAX
 from dacapo.turns import READS, WRITES, Turns
 from dacapo.wire import SHARED_BYTES_MAX, Outbox, Settings, Wire
 
@@ -150,7 +152,7 @@ from gevent import monkey; monkey.patch_all()
 import asyncio, dacapo, websockets
 async def answer(socket):
     async for message in socket:
-        await socket.send('{"kind":"events","request":1,"heads":[{"version":7}]}' if "read" in message else "[]")
+        await socket.send('{"kind":"events","request":1,"position":7,"heads":[{"version":7}]}' if "read" in message else "[]")
 async def main():
     async with websockets.serve(answer, "127.0.0.1", 0) as server, dacapo.Bus("%s:%d" % server.sockets[0].getsockname()) as bus:
         print((await bus.read("k")).version)
@@ -258,6 +260,61 @@ asyncio.run(main())"""
 
         await asyncio.gather(quiet(), busy())
         self.assertLessEqual(order.index("quiet"), 2)
+
+
+class Memory(unittest.IsolatedAsyncioTestCase):
+    def setUp(self) -> None:
+        service = Service("shop", list[str])
+        service.fold("Added")(lambda texts, event: [*texts, event.data])
+        service.fold("Counted")(lambda _, event: [event.data[:9]])
+        self.service, self.states = service, service._bus_client.states
+
+    def deliver(self, type: str, key: str, version: int = 1) -> None:
+        self.states.offer(Event(version, "id", type, key, version, "id", 0, "test", "x" * (1 << 20)), version - 1)
+
+    def at_hand(self, keys: list[str]) -> list[str]:
+        return [key for key in keys if self.states.is_past(key, 0, is_whole=True)]
+
+    def test_the_oldest_states_make_room_for_bytes(self) -> None:
+        keys, fitting = [f"k-{n}" for n in range(200)], (STATES_BYTES_MAX >> 20) - 1
+        for key in keys:
+            self.deliver("Added", key)
+        self.assertEqual(self.at_hand(keys), keys[-fitting:])
+
+    def test_small_states_stay_however_long_their_history(self) -> None:
+        keys = [f"k-{n}" for n in range(200)]
+        for version in (1, 2, 3):
+            for key in keys:
+                self.deliver("Counted", key, version)
+        self.assertEqual(self.at_hand(keys), keys)
+
+    def test_a_state_beyond_the_budget_stays_while_it_is_in_use(self) -> None:
+        for version in range(1, 201):
+            self.deliver("Added", "large", version)
+        self.assertTrue(self.states.is_past("large", 199, is_whole=True))
+
+    async def test_large_pages_are_read_few_at_a_time(self) -> None:
+        window, open_reads = ReadWindow(), [0]
+
+        async def read(size: int) -> None:
+            async with window:
+                open_reads.append(open_reads[-1] + 1)
+                await asyncio.sleep(0)
+                open_reads.append(open_reads[-1] - 1)
+                window.note(size)
+
+        await asyncio.gather(*(read(100) for _ in range(1000)))
+        self.assertEqual(max(open_reads), READS_OPEN_MAX)
+        await read(2 << 20)
+        del open_reads[1:]
+        await asyncio.gather(*(read(2 << 20) for _ in range(1000)))
+        self.assertEqual(max(open_reads), READS_BYTES_MAX // (2 << 20))
+
+    async def test_a_fixture_gives_states_in_the_order_of_their_keys(self) -> None:
+        fixture = Fixture(self.service)
+        fixture.given(NewEvent("Added", "a", "x"))
+        self.assertEqual(fixture.states(["b", "a"]), [[], ["x"]])
+        self.assertEqual(await fixture.result_of(lambda step: step.states(["a", "b"])), [["x"], []])
 
 
 class Timers(unittest.IsolatedAsyncioTestCase):

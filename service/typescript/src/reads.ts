@@ -18,7 +18,7 @@ interface FirstRead<State> {
   since: number;
 }
 
-/** Those of one run of a step. After its end, they are no longer noted, and go to the cache. */
+/** Those of one run of a step. After its end, they are no longer noted, and get current states. */
 export class Reads<State> {
   hasEnded = false;
   private readonly generation: number;
@@ -33,6 +33,8 @@ export class Reads<State> {
   }
 
   current(key: string): Promise<Known<State>> {
+    // A run that cannot count any more only shows its keys, so it need not wait for each of them.
+    if (this.hasChanged && !this.hasEnded && !this.first.has(key)) return this.cached(key);
     return this.one(key, () => this.states.current(key));
   }
 
@@ -59,7 +61,7 @@ export class Reads<State> {
   /** To be called when the step's function has ended. A fold may have changed a state in its hands until now. */
   end(): void {
     this.hasEnded = true;
-    for (const { known, since } of this.first.values()) this.hasChanged ||= known.since !== since;
+    this.lookForChanges();
   }
 
   /** Whether the run is known to count without a further read. */
@@ -86,6 +88,10 @@ export class Reads<State> {
     if (this.snapshot) this.states.closeSnapshot(this.snapshot);
   }
 
+  private lookForChanges(): void {
+    for (const { known, since } of this.first.values()) this.hasChanged ||= known.since !== since;
+  }
+
   private areUnchanged(): boolean {
     return !this.hasChanged && this.generation === this.states.generation;
   }
@@ -103,8 +109,13 @@ export class Reads<State> {
   private note(key: string, known: Known<State>): Known<State> {
     if (this.hasEnded) return known;
     const first = this.first.get(key);
-    if (first) this.hasChanged ||= first.since !== known.since;
-    else this.first.set(key, { known, since: known.since });
+    if (first) {
+      this.hasChanged ||= first.since !== known.since;
+    } else {
+      const { size } = this.first.set(key, { known, since: known.since });
+      // At each power of two, so that all looks together cost no more than the reads.
+      if (size > 2 && Number.isInteger(Math.log2(size))) this.lookForChanges();
+    }
     return known;
   }
 

@@ -3,12 +3,15 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 
+import { CLIENT } from "../src/bus.js";
 import { type Requested, requested } from "../src/calls.js";
+import { copyOf } from "../src/copies.js";
 import { stringify } from "../src/exact.js";
 import { canonical } from "../src/fold-report.js";
 import { digest } from "../src/ids.js";
 import { type Call, type Change, Decimal, type Due, Fixture, type Numbers, type Outcome, Service, type Step } from "../src/index.js";
 import { marked } from "../src/large-numbers.js";
+import { ReadWindow } from "../src/read-window.js";
 import { RecentlyUsed } from "../src/recently-used.js";
 import { READS, type Ticket, Turns, WRITES } from "../src/turns.js";
 import { Latch } from "../src/waiting.js";
@@ -158,6 +161,82 @@ await test("the key that was used longest ago makes room", () => {
     assert.equal(keys.findOldest((it) => it !== "0"), model.find((it) => it !== "0"));
     assert.equal(keys.size, model.length);
   }
+});
+
+function cache() {
+  const service = new Service<string[], Record<"Added" | "Counted", string>>("shop", () => []);
+  service.fold("Added", (texts, { data }) => [...texts, data]).fold("Counted", (_, { data }) => [String(data.length)]);
+  const [{ states }, data, keys] = [service[CLIENT], "x".repeat(1 << 20), Array.from({ length: 200 }, (_, n) => `k-${n}`)];
+  const deliver = (type: string, key: string, version = 1) =>
+    states.offer({ position: version, id: "id", type, key, version, correlation: "id", time: 0, source: "test", data }, version - 1);
+  return { service, states, keys, deliver, atHand: () => keys.filter((key) => states.isPast(key, 0, true)) };
+}
+
+await test("the oldest states make room for bytes", () => {
+  const { keys, deliver, atHand } = cache();
+  for (const key of keys) deliver("Added", key);
+  assert.deepEqual(atHand(), keys.slice(-127));
+});
+
+await test("small states stay however long their history", () => {
+  const { keys, deliver, atHand } = cache();
+  for (const version of [1, 2, 3]) for (const key of keys) deliver("Counted", key, version);
+  assert.deepEqual(atHand(), keys);
+});
+
+await test("a state beyond the budget stays while it is in use", () => {
+  const { states, deliver } = cache();
+  for (let version = 1; version <= 200; version++) deliver("Added", "large", version);
+  assert.ok(states.isPast("large", 199, true));
+});
+
+await test("large pages are read few at a time", async () => {
+  const window = new ReadWindow();
+  const mostAtOnce = async (count: number, messageBytes: number) => {
+    let [open, most] = [0, 0];
+    const read = async () => {
+      most = Math.max(most, ++open);
+      await new Promise((resolve) => setImmediate(resolve));
+      open--;
+      return { messageBytes };
+    };
+    await Promise.all(Array.from({ length: count }, () => window.run(read)));
+    return most;
+  };
+  assert.deepEqual([await mostAtOnce(1000, 100), await mostAtOnce(1, 2 << 20), await mostAtOnce(1000, 2 << 20)], [128, 1, 16]);
+});
+
+await test("a fixture gives states in the order of their keys", async () => {
+  const fixture = new Fixture(cache().service);
+  fixture.given({ type: "Added", key: "a", data: "x" });
+  assert.deepEqual(fixture.states(["b", "a"]), [[], ["x"]]);
+  assert.deepEqual(await fixture.resultOf((step) => step.states(["a", "b"])), [["x"], []]);
+});
+
+await test("a copy of a state keeps its classes, and shares nothing that can change", () => {
+  class Cart {
+    readonly itself = this;
+    readonly lines = new Map([["a", { tags: new Set([1n]), prices: [new Decimal("1.50")], at: new Date(1), bytes: Buffer.from("a") }]]);
+  }
+  const [cart, expected] = [new Cart(), new Cart()];
+  const copy = copyOf(cart);
+  for (const { tags, prices, at, bytes } of cart.lines.values()) assert.ok([tags.clear(), prices.pop(), at.setTime(2), bytes.fill(0)]);
+  assert.deepEqual(copy, expected);
+  assert.equal(copy.itself, copy);
+});
+
+await test("a state that hides contents is not copied", () => {
+  class Counter {
+    #count = 0;
+    next = () => ++this.#count;
+  }
+  class Secret {
+    #value = 0;
+    get value(): number {
+      return this.#value;
+    }
+  }
+  for (const hiding of [new Counter(), new (class extends Secret {})(), new WeakMap(), new Proxy({}, {}), () => 0]) assert.throws(() => copyOf({ hiding }));
 });
 
 await test("a number that a step emits comes back as a number, and a stored one as before", async () => {
