@@ -26,7 +26,7 @@ from .step import S as S
 
 KEYS_MAX = 100_000
 # An instance has two caches. With its deliveries and reads, it stays under 512 MiB.
-STATES_BYTES_MAX = 128 << 20
+STATES_BYTES_MAX = 64 << 20
 # A lighter state is not worth measuring.
 MEASURED_FROM_BYTES = 1024
 

@@ -17,8 +17,8 @@ import { NOT_COPIED, Snapshot } from "./snapshots.js";
 import type { Known } from "./step.js";
 
 const KEYS_MAX = 100_000;
-// An instance has two caches. With its deliveries and reads, it stays under 512 MiB.
-const STATES_BYTES_MAX = 128 << 20;
+// An instance has two caches. With its deliveries and reads, they fit into a heap of 256 MiB.
+const STATES_BYTES_MAX = 64 << 20;
 // A lighter state is not worth measuring.
 const MEASURED_FROM_BYTES = 1024;
 

@@ -175,7 +175,7 @@ function cache() {
 await test("the oldest states make room for bytes", () => {
   const { keys, deliver, atHand } = cache();
   for (const key of keys) deliver("Added", key);
-  assert.deepEqual(atHand(), keys.slice(-127));
+  assert.deepEqual(atHand(), keys.slice(-63));
 });
 
 await test("small states stay however long their history", () => {
