@@ -68,12 +68,12 @@ export class Client {
   }
 
   /** `awaited` has the keys whose states the work still waits for. */
-  async inTime<T>(work: (signal: AbortSignal) => Promise<T>, awaited?: ReadonlySet<string>): Promise<T> {
+  async inTime<T>(work: (signal: AbortSignal) => Promise<T>, awaited: Iterable<string> = []): Promise<T> {
     const [{ link }, { timeoutMs }] = [this, this.settings];
     if (!this.running) throw new BusError("this client was not started; call `start`");
     this.calls++;
     try {
-      return await within(timeoutMs, () => this.tooLate([...(awaited ?? [])]), work);
+      return await within(timeoutMs, () => this.tooLate([...awaited]), work);
     } catch (error) {
       if (error !== link.failure || !(link.wasClosed && this.awaitsCouriers)) throw error;
       // A caller that tries again at once must not keep the couriers from ending.

@@ -158,8 +158,9 @@ export class Service<State, Events = AnyEvents> extends Bus<Events> {
 
   /** The state of a key as it is now. Do not change it. Within a step, it is guarded as that of `Step.state` is. */
   async state(key: string): Promise<Readonly<State>> {
-    const [runner, reads] = [this[CLIENT], readsOf(this[CLIENT])];
-    const { state, version } = await runner.inTime(() => reads.current(key), reads.awaited);
+    const runner = this[CLIENT];
+    const source = readsOfRunningStep(runner) ?? runner.states;
+    const { state, version } = await runner.inTime(() => source.current(key), [key]);
     readerOfState(runner.source)?.noteState(key, version);
     return state;
   }
@@ -169,7 +170,8 @@ export class Service<State, Events = AnyEvents> extends Bus<Events> {
    * Within a step, they are guarded as those of `step.states` are.
    */
   async states(keys: Iterable<string>): Promise<Readonly<State>[]> {
-    const [runner, reads, names] = [this[CLIENT], readsOf(this[CLIENT]), listed(keys)];
+    const [runner, names] = [this[CLIENT], listed(keys)];
+    const reads = readsOfRunningStep(runner) ?? new Reads(runner.states);
     const found = await runner.inTime((signal) => reads.together(names, signal), reads.awaited);
     const reader = readerOfState(runner.source);
     found.forEach(({ version }, n) => reader?.noteState(names[n] as string, version));
@@ -178,8 +180,8 @@ export class Service<State, Events = AnyEvents> extends Bus<Events> {
 
   /** The state of a key without a guard: a step commits although the key has later events. All that it reads still holds at one position. */
   async stateUnguarded(key: string): Promise<Readonly<State>> {
-    const reads = readsOf(this[CLIENT]);
-    return (await this[CLIENT].inTime(() => reads.unguarded(key), reads.awaited)).state;
+    const [runner, reads] = [this[CLIENT], readsOfRunningStep(this[CLIENT])];
+    return (await runner.inTime(() => reads?.unguarded(key) ?? runner.states.current(key), [key])).state;
   }
 
   /**
@@ -218,11 +220,10 @@ export class Service<State, Events = AnyEvents> extends Bus<Events> {
   }
 }
 
-/** Those of the step that makes the present call, or else its own. */
-function readsOf<State>({ definition, source, states }: Runner<State>): Reads<State> {
+function readsOfRunningStep<State>({ definition, source, states }: Runner<State>): Reads<State> | undefined {
   definition.demandStates();
   const reads = readerOfState(source)?.reads as Reads<State> | undefined;
-  return reads?.states === states && !reads.hasEnded ? reads : new Reads(states);
+  return reads?.states === states && !reads.hasEnded ? reads : undefined;
 }
 
 function whileStopped<State>({ running, isSpent, definition }: Runner<State>, what: string): Definition<State> {
