@@ -66,7 +66,7 @@ def peak_mb(process: subprocess.Popen[str]) -> float:
 
 
 @contextlib.contextmanager
-def serving(dacapo: Path, store: Path) -> Iterator[Server]:
+def serving(dacapo: Path, store: Path | str) -> Iterator[Server]:
     """A bus that is ready."""
     with running(dacapo, "serve", "--listen", "127.0.0.1:0", "--db", store) as process:
         bus = Server(process, "bus")

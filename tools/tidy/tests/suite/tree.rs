@@ -70,7 +70,7 @@ const DEPENDENCIES: &[(&str, &[&str])] = &[
             "check",
         ],
     ),
-    ("benches", &["core", "service", "backends", "properties", "bank", "sim/harness", "sim/engines"]),
+    ("benches", &["core", "service", "backends", "check", "properties", "bank", "sim/harness", "sim/engines"]),
     ("benches/sagas/large/tickets", &["service", "sim"]),
     ("examples/seats", &["core", "service", "backends", "properties", "sim"]),
     ("examples/orders", &["service", "sim", "sim/harness"]),
