@@ -70,7 +70,9 @@ def serving(dacapo: Path, store: Path | str) -> Iterator[Server]:
     """A bus that is ready."""
     with running(dacapo, "serve", "--listen", "127.0.0.1:0", "--db", store) as process:
         bus = Server(process, "bus")
-        wait_until("the bus is ready", lambda: bus.ask("/readyz"))
+        wait_until("the bus is ready", lambda: process.poll() is not None or bus.ask("/readyz"))
+        if process.returncode is not None:
+            raise SystemExit(f"dacapo serve failed:\n{process.communicate()[0]}")
         yield bus
 
 

@@ -196,7 +196,7 @@ def free_port() -> int:
 
 @contextlib.contextmanager
 def own_postgres() -> Iterator[Store]:
-    """A cluster of the newest server that Debian's packages have installed. It does not sync, since waiting is not measured."""
+    """A cluster of the newest server that Debian's packages have installed."""
     installed = sorted(Path("/usr/lib/postgresql").glob("*/bin/initdb"))
     if not installed:
         raise SystemExit("PostgreSQL is not installed; install the package postgresql, or give --postgres or --only sqlite")
@@ -207,7 +207,7 @@ def own_postgres() -> Iterator[Store]:
             shutil.chown(data, user)
         initdb: Command = [programs / "initdb", "-D", data, "-U", "dacapo", "-A", "trust", "-E", "UTF8", "-N"]
         subprocess.run(initdb, user=user, cwd=data, check=True, stdout=subprocess.DEVNULL)
-        command: Command = [programs / "postgres", "-D", data, "-k", data, "-h", "127.0.0.1", "-p", str(port), "-F"]
+        command: Command = [programs / "postgres", "-D", data, "-k", data, "-h", "127.0.0.1", "-p", str(port)]
         with subprocess.Popen(command, user=user, cwd=data, stderr=subprocess.DEVNULL) as server:
             try:
                 wait_until("PostgreSQL is ready", lambda: "ready" in Path(data, "postmaster.pid").read_text())
