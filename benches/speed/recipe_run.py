@@ -171,8 +171,13 @@ class Run:
         while True:
             before = self.processor_seconds()
             time.sleep(0.1)
-            if self.processor_seconds() - before < 0.1 * IDLE_SHARE:
+            if self.processor_seconds() - before < 0.1 * IDLE_SHARE and not self.has_backlog():
                 return
+
+    def has_backlog(self) -> bool:
+        """Processes that wait for a slow disk look idle too."""
+        services = json.loads(self.bus.ask("/v1/services"))["services"]
+        return any(service["pending"] for service in services if service["instances"])
 
 
 def by_clients(clients: int, work: Callable[[int], T], count: int) -> list[T]:
