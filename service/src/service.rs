@@ -242,6 +242,12 @@ pub trait Service: Clone + Send + Sync + 'static {
         self.follow(event)
     }
 
+    /// Drops what a state only keeps to save work. It is called from time to time for states that no open step needs.
+    #[doc(hidden)]
+    fn trim(&self, state: &mut Self::State) {
+        let _ = state;
+    }
+
     /// Whether an event of this type is applied to its key's state as soon as it is followed, if that state is in memory and
     /// has all earlier events. It is for a service whose `apply` can use what `follow` has just computed.
     fn applies_when_followed(&self, event_type: &EventType) -> bool {

@@ -50,6 +50,10 @@ pub(super) fn downcast<State: 'static>(state: &dyn AnyState) -> &State {
     &(state as &dyn Any).downcast_ref::<ErasedState<State>>().expect(OF_ITS_SERVICE).0
 }
 
+fn downcast_mut<State: 'static>(state: &mut dyn AnyState) -> &mut State {
+    &mut (state as &mut dyn Any).downcast_mut::<ErasedState<State>>().expect(OF_ITS_SERVICE).0
+}
+
 impl Clone for Box<dyn AnyState> {
     fn clone(&self) -> Self {
         self.boxed_clone()
@@ -82,6 +86,7 @@ macro_rules! any_service {
         pub(super) trait AnyService: Any + Send + Sync {
             $(fn $method(&self, $($name: $type),*) $(-> $result)?;)+
             fn apply(&self, key: &Key, state: &mut dyn AnyState, event: &Event);
+            fn trim(&self, state: &mut dyn AnyState);
             fn handle(&self, event: &Event, context: &mut AnyContext<'_>) -> Result<(), Interrupt>;
             fn request(&self, request: &Request, context: &mut AnyContext<'_>) -> Result<Response, Interrupt>;
             fn tick(&self, tick: &Tick<'_>, context: &mut AnyContext<'_>) -> Result<(), Interrupt>;
@@ -95,8 +100,11 @@ macro_rules! any_service {
             $(fn $method(&self, $($name: $type),*) $(-> $result)? { self.0.$method($($name),*) })+
 
             fn apply(&self, key: &Key, state: &mut dyn AnyState, event: &Event) {
-                let ErasedState(state) = (state as &mut dyn Any).downcast_mut().expect(OF_ITS_SERVICE);
-                self.0.apply(key, state, event);
+                self.0.apply(key, downcast_mut(state), event);
+            }
+
+            fn trim(&self, state: &mut dyn AnyState) {
+                self.0.trim(downcast_mut(state));
             }
 
             fn handle(&self, event: &Event, context: &mut AnyContext<'_>) -> Result<(), Interrupt> {

@@ -9,6 +9,9 @@ use super::{AnyInstance, Snapshots, states::Budget};
 impl AnyInstance {
     /// Evicts the least recently used states beyond the budget, except those that open work needs.
     pub(super) fn evict_surplus_states(&mut self) {
+        if self.states.are_due_for_trimming() {
+            self.states.trim(&*self.service, &self.needed());
+        }
         let budget = self.config.budget();
         if self.states.exceed(budget) {
             let evicted = self.states.evict(budget, &self.needed());

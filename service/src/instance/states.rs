@@ -22,6 +22,9 @@ use crate::form::{UNREADABLE_MAX, Unreadable};
 /// than folding, and a state has at most about twice its last measure.
 const UNMEASURED_BYTES_MAX: usize = 1 << 10;
 
+/// A state may hold on to the events that it has folded. After this many bytes of them, all states are trimmed.
+const UNTRIMMED_BYTES_MAX: usize = 32 << 20;
+
 /// This many recently used states stay whatever their size. Otherwise a huge state would be folded again for each use.
 const KEPT_WHATEVER_SIZE: usize = 8;
 
@@ -171,11 +174,20 @@ pub(super) struct States {
     use_count: u64,
     /// The sum of the entries' `bytes`.
     bytes: usize,
+    /// The bytes of the events that were folded since the states were last trimmed.
+    untrimmed_bytes: usize,
 }
 
 impl States {
     pub(super) fn new(new_state: NewState) -> Self {
-        Self { new_state, entries: BTreeMap::new(), lru_order: BTreeMap::new(), use_count: 0, bytes: 0 }
+        Self {
+            new_state,
+            entries: BTreeMap::new(),
+            lru_order: BTreeMap::new(),
+            use_count: 0,
+            bytes: 0,
+            untrimmed_bytes: 0,
+        }
     }
 
     pub(super) fn len(&self) -> usize {
@@ -252,6 +264,7 @@ impl States {
         entry.measure_after(event);
         let bytes_after = entry.bytes;
         self.bytes = self.bytes - bytes_before + bytes_after;
+        self.untrimmed_bytes += event.bytes();
         folded
     }
 
@@ -283,6 +296,17 @@ impl States {
         self.lru_order.remove(&entry.last_use);
         self.bytes -= entry.bytes;
         true
+    }
+
+    pub(super) fn are_due_for_trimming(&self) -> bool {
+        self.untrimmed_bytes > UNTRIMMED_BYTES_MAX
+    }
+
+    pub(super) fn trim(&mut self, service: &dyn AnyService, needed: &BTreeSet<Key>) {
+        self.untrimmed_bytes = 0;
+        for (_, entry) in self.entries.iter_mut().filter(|(key, _)| !needed.contains(*key)) {
+            service.trim(&mut *entry.state);
+        }
     }
 
     pub(super) fn exceed(&self, budget: Budget) -> bool {

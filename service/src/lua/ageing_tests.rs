@@ -198,6 +198,21 @@ fn few_large_events_of_a_backlog_stay_in_memory_and_its_listeners_see_all() {
 }
 
 #[test]
+fn an_idle_key_gives_up_its_events_and_its_listeners_still_see_the_state_without_theirs() {
+    let mut rig = Rig::new(script("redis:set(key, (value or 0) + 1)", "redis:get(key)", false), "Noted", 10);
+    assert_eq!((rig.deliver(10), rig.deliver(4)), (json!(9), json!(9)));
+    let (read, data) = (rig.read, dacapo_core::Data::of(&"x".repeat(1 << 20)));
+    for n in 11..=44 {
+        let event = Arc::new(Event { data: data.clone(), ..event("Unheard", &format!("k-{n}"), n, 1) });
+        let token = Token { term: Term(1), session: 1, epoch: 1, attempt: 1 };
+        rig.say(Deliver { token, previous: Version::ZERO, event });
+        rig.run();
+    }
+    assert_eq!(rig.deliver(5), json!(9));
+    assert!(rig.read > read, "the listener has read the key's events again");
+}
+
+#[test]
 fn a_rebuild_handler_is_blamed_only_if_it_fails_in_the_order_of_the_log() {
     let flaws = |fold| {
         let mut rig = Rig::new(script(fold, "1", true), "Unheard", 3);

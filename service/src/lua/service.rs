@@ -336,6 +336,10 @@ impl Service for LuaService {
         }
     }
 
+    fn trim(&self, state: &mut LuaState) {
+        state.trim();
+    }
+
     fn handle(&self, event: &Event, context: &mut Context<'_, LuaState>) -> Result<(), Interrupt> {
         if self.is_old {
             return self.handle_old(event, context);

@@ -44,8 +44,9 @@ pub struct LuaState {
     steps: VecDeque<Step>,
     #[serde(skip)]
     step_bytes: usize,
+    /// The version of the latest step that is no longer kept.
     #[serde(skip)]
-    has_dropped_steps: bool,
+    dropped_through: Version,
     #[serde(skip)]
     pub(super) milestones: Milestones,
     #[serde(skip)]
@@ -75,7 +76,7 @@ impl LuaState {
             && let Some(oldest) = self.steps.pop_front()
         {
             self.step_bytes -= oldest.event.bytes();
-            self.has_dropped_steps = true;
+            self.dropped_through = oldest.event.version;
         }
         let before = Former::of(before, self.value.as_ref());
         self.steps.push_back(Step { event: Arc::new(event.clone()), before });
@@ -90,9 +91,17 @@ impl LuaState {
         Some((before, later))
     }
 
-    /// Whether so many steps have followed this version that the value before it is no longer kept.
+    /// Whether the value before this version is no longer kept.
     pub(super) fn is_too_old(&self, version: Version) -> bool {
-        self.has_dropped_steps && self.steps.front().is_some_and(|oldest| version < oldest.event.version)
+        version <= self.dropped_through
+    }
+
+    /// Drops all events that it holds. A listener of one of them is then late, and reads what it needs from the log.
+    pub(super) fn trim(&mut self) {
+        if let Some(latest) = std::mem::take(&mut self.steps).back() {
+            (self.dropped_through, self.step_bytes) = (latest.event.version, 0);
+        }
+        self.backlog.clear();
     }
 }
 
