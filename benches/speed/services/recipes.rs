@@ -54,14 +54,6 @@ fn total(step: &mut Step<Account>, Path(count): Path<u32>) -> Result<Response, S
     Ok(sum(step.states(&accounts(count)?)?))
 }
 
-fn total_by_loop(step: &mut Step<Account>, Path(count): Path<u32>) -> Result<Response, Stop> {
-    let mut states = Vec::new();
-    for id in accounts(count)? {
-        states.push(step.state(&id)?);
-    }
-    Ok(sum(states))
-}
-
 fn total_of_view(step: &mut Step<Account>) -> Result<Response, Stop> {
     let rows = step.view::<Listed>("all")?;
     Ok(sum(step.states(rows.keys())?))
@@ -157,7 +149,7 @@ async fn serve(name: &str) -> Result<(), Box<dyn Error>> {
         let club = Typed::new("club").on(on_guest);
         return Ok(ServiceRunner::new(club, &bus).listen(address).run().await?);
     }
-    let totals = Typed::new("totals").get("/total/{count}", total).get("/loop/{count}", total_by_loop);
+    let totals = Typed::new("totals").get("/total/{count}", total);
     let totals = if name == "view" { totals.view::<Listed>().get("/view/{count}", total_of_view) } else { totals };
     Ok(ServiceRunner::new(totals, &bus).listen(address).run().await?)
 }
