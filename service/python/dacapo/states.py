@@ -27,6 +27,8 @@ from .step import S as S
 KEYS_MAX = 100_000
 # An instance has two caches. With its deliveries and reads, it stays under 512 MiB.
 STATES_BYTES_MAX = 64 << 20
+# Without these, a huge state would be folded again after each use of another.
+KEPT_WHATEVER_SIZE = 8
 # A lighter state is not worth measuring.
 MEASURED_FROM_BYTES = 1024
 
@@ -285,7 +287,7 @@ class States(Generic[S]):
 
     def _make_room(self, in_use: str) -> None:
         """Drops the states that were used longest ago. One that is being read stays, or its read would never end."""
-        while len(self._entries) > KEYS_MAX or self._weight > STATES_BYTES_MAX:
+        while len(self._entries) > KEYS_MAX or (self._weight > STATES_BYTES_MAX and len(self._entries) > KEPT_WHATEVER_SIZE):
             if not (oldest := next((key for key in self._entries if key != in_use and key not in self._reading), None)):
                 return
             self._drop(oldest)

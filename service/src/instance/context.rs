@@ -252,7 +252,8 @@ impl<'a, State: Default> Context<'a, State> {
     }
 
     /// The state of a key without a guard: later events of the key do not make the decision void. It has all events that the log
-    /// had when the event or request arrived, and is of the same position of the log as the run's other states.
+    /// had when the event or request arrived, and is of the same position of the log as the run's other states. In a GET,
+    /// [`state_fresh_for`](crate::InstanceConfig::state_fresh_for) lifts both.
     #[track_caller]
     pub fn state_unguarded(&mut self, key: &Key) -> Result<&'a State, Interrupt> {
         let is_guarded = self.ran.reads.contains_key(key) && !self.ran.exempt.contains(key);

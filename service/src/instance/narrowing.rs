@@ -75,13 +75,12 @@ impl<State: Default> super::Context<'_, State> {
         self.ran.narrowing.folded = types;
     }
 
-    pub(crate) fn has_read(&self, key: &Key) -> bool {
-        self.ran.reads.contains_key(key)
-    }
-
-    /// Guards a key whose state this run has read against events of those types.
-    pub(crate) fn guard_read(&mut self, key: Key) {
-        self.ran.guarded.insert(key.clone());
-        self.ran.narrowing.only_read.insert(key);
+    /// Guards a key against events of those types, if this run has read its state.
+    pub(crate) fn guard_if_read(&mut self, key: Key) {
+        if self.ran.reads.contains_key(&key) {
+            self.ran.exempt.remove(&key);
+            self.ran.guarded.insert(key.clone());
+            self.ran.narrowing.only_read.insert(key);
+        }
     }
 }

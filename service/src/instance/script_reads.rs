@@ -16,6 +16,11 @@ impl<'a, State: Default> Context<'a, State> {
         (is_past || entry.folded >= followed).then(|| self.state_of(entry))
     }
 
+    /// Returns a state whose last folded event has exactly this version, without counting that as a read.
+    pub(crate) fn state_at(&self, key: &Key, folded: Version) -> Option<&'a State> {
+        self.entry(key).filter(|entry| entry.folded == folded).map(|entry| self.state_of(entry))
+    }
+
     /// Makes this run void, and has the key's state fetched together with all others that it lacks.
     pub(crate) fn lack(&mut self, key: &Key) -> Interrupt {
         self.ran.missing.insert(key.clone());

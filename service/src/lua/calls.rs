@@ -57,6 +57,17 @@ impl Intent {
     }
 }
 
+impl Run {
+    /// Whether the commit of a listener's call guards a key that it has read.
+    pub(super) fn listener_guards(&self, key: &Key, handled: &Event) -> bool {
+        if *key == handled.key {
+            self.guarded_keys().any(|it| it == key)
+        } else {
+            self.guarded_reads.contains(key.as_str())
+        }
+    }
+}
+
 impl LuaService {
     /// Begins a decision of a script that is not of the old platform. Its intent names the guards, and only rebuild handlers fold states.
     pub(super) fn begin_decision(&self, context: &mut Context<'_, LuaState>) {
@@ -130,7 +141,7 @@ impl LuaService {
             combined.writes.clone_from(earlier);
             self.call_listeners(combined, event, read)
         };
-        self.call_reading(Cause::Event(event, Some(visible)), context, call, |run| &run.guarded_reads)
+        self.call_reading(Cause::Event(event, Some(visible)), context, call, |run, key| run.listener_guards(key, event))
     }
 
     pub(super) fn call_listeners(
@@ -175,7 +186,7 @@ impl LuaService {
             Ok((response, if commits { Intent::of(&run) } else { Intent::default() }))
         };
         let cause = if is_command { Cause::Command } else { Cause::Query };
-        self.call_reading(cause, context, call, |(_, intent)| &intent.reads)
+        self.call_reading(cause, context, call, |(_, intent), key| intent.reads.contains(key.as_str()))
     }
 
     /// Calls a route or a timer.
@@ -268,7 +279,7 @@ impl LuaService {
     ) -> Result<Intent, Interrupt> {
         let now = context.now().wall;
         let call = |read: &mut Reader<'_>| self.call_receipt_listeners(inconsistent, now, read);
-        self.call_reading(Cause::Command, context, call, |intent| &intent.reads)
+        self.call_reading(Cause::Command, context, call, |intent, key| intent.reads.contains(key.as_str()))
     }
 
     fn call_receipt_listeners(

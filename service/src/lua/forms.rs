@@ -2,7 +2,7 @@
 //!
 //! The list of events that a value lacks is itself stored among the gathered values, so that it is saved with them.
 
-use std::{collections::BTreeSet, sync::Arc};
+use std::sync::Arc;
 
 use dacapo_core::{Data, Event, digest::digest_of};
 use mlua::{IntoLuaMulti as _, Value as LuaValue};
@@ -36,9 +36,7 @@ impl LuaService {
             if script.is_old {
                 return Ok(script.gathered().value(name).unwrap_or_default());
             }
-            let none = BTreeSet::new();
-            let (value, _) = script.call_reading(Cause::Query, context, |read| Ok((read(name)?, &none)), |it| it.1)?;
-            Ok(value.unwrap_or_default())
+            Ok(script.call_reading(Cause::Query, context, |read| read(name), |_, _| false)?.unwrap_or_default())
         })
     }
 

@@ -175,7 +175,8 @@ impl LuaService {
                 if needs_state { Err(Interrupt::Behind) } else { read(asked) }
             })
         };
-        let result = self.call_reading(Cause::Event(event, None), context, call, |run| &run.guarded_reads);
+        let result =
+            self.call_reading(Cause::Event(event, None), context, call, |run, key| run.listener_guards(key, event));
         if needs_state || result.as_ref().is_ok_and(|run| !run.writes.is_empty()) {
             stateful().insert(event.event_type.clone());
             return Ok(None);

@@ -6,10 +6,14 @@
 //! * A call never stops at a missing state. It goes on with the view's value, so that one void run finds all that it lacks.
 //! * If all its keys are guarded, or there is only one, their states count. The bus or the instance confirms them.
 //! * Otherwise the view counts, since it has all keys at one position. That needs no state, however many keys there are.
+//! * Only the view shows other keys to a rebuild handler. So the two may differ for a *linked* key, and then the state is right.
 
-use std::{collections::BTreeSet, sync::Arc};
+use std::{
+    collections::BTreeSet,
+    sync::{Arc, atomic::Ordering},
+};
 
-use dacapo_core::{Event, Key, planted::Bug};
+use dacapo_core::{Event, Key, Version, planted::Bug};
 use serde_json::{Value, json};
 
 use super::{
@@ -45,13 +49,13 @@ impl<'a> Cause<'a> {
 /// What one call has read so far.
 #[derive(Default)]
 struct Reads {
-    /// The keys whose own values it has read, without that of a listener's event.
+    /// The keys whose own values it has read, but for one that a listener is shown without its event.
     keys: BTreeSet<Key>,
     /// Whether it has read a foreign value or a list of names.
     has_gathered: bool,
-    /// The values that it got from states, to be compared with the view's if that counts.
-    from_states: Vec<(Key, Option<Arc<Value>>)>,
-    ignores_states: bool,
+    /// Whether it got a value from a state that has other events than the view.
+    has_other_position: bool,
+    is_at_view: bool,
 }
 
 impl Reads {
@@ -61,28 +65,29 @@ impl Reads {
 }
 
 impl LuaService {
-    /// Makes a call that reads values. `guarded` returns those names that the commit of its result would guard.
+    /// Makes a call that reads values. `guards` tells whether the commit of its result would guard a key.
     pub(super) fn call_reading<T>(
         &self,
         cause: Cause<'_>,
         context: &mut ScriptContext<'_>,
         mut call: impl FnMut(&mut Reader<'_>) -> Result<T, Interrupt>,
-        guarded: impl Fn(&T) -> &BTreeSet<String>,
+        guards: impl Fn(&T, &Key) -> bool,
     ) -> Result<T, Interrupt> {
         let mut reads = Reads::default();
         let mut result = call(&mut |name| self.read(cause, &mut reads, name, context));
-        let is_guarded = |result: &Result<T, Interrupt>, key: &Key| {
-            result.as_ref().is_ok_and(|outcome| guarded(outcome).contains(key.as_str()))
-        };
+        let is_guarded = |result: &Result<T, Interrupt>, key: &Key| result.as_ref().is_ok_and(|it| guards(it, key));
         if matches!(result, Err(Interrupt::Unread(_) | Interrupt::Behind)) {
             return result;
         }
         if !reads.are_several() || !self.can_read_view(context) || reads.keys.iter().all(|it| is_guarded(&result, it)) {
-            self.require_states(&reads.keys, context)?;
-            return result;
+            if let Cause::Event(event, Some(_)) = cause {
+                // The listener has that state already, and later events would only make it late.
+                reads.keys.remove(&event.key);
+            }
+            return self.require_states(&reads.keys, context).and(result);
         }
-        if reads.from_states.iter().any(|(key, value)| self.gathered().value(key.as_str()) != *value) {
-            reads = Reads { ignores_states: true, ..Reads::default() };
+        if reads.has_other_position {
+            reads = Reads { is_at_view: true, ..Reads::default() };
             result = call(&mut |name| self.read(cause, &mut reads, name, context));
         }
         match cause {
@@ -117,6 +122,9 @@ impl LuaService {
             if self.can_read_view(context) {
                 reads.has_gathered = true;
                 context.viewed_values();
+                if matches!(cause, Cause::Query) {
+                    context.require_current_view()?;
+                }
             }
             return Ok(Some(Arc::new(json!(self.gathered().keys(pattern)))));
         }
@@ -133,6 +141,7 @@ impl LuaService {
                 None => self.gathered().value(name),
             });
         }
+        let mut shown = None;
         if let Cause::Event(event, Some(visible)) = cause
             && visible.key == name
         {
@@ -140,28 +149,27 @@ impl LuaService {
             if self.vm.registered.rebuilds.contains_key(&event.event_type) {
                 return Ok(visible.own.clone());
             }
-            return Ok(self.own_value(&event.key, Some(&visible.own), reads));
+            shown = Some(&visible.own);
         }
         let Ok(key) = Key::new(name.to_owned()) else { return Ok(None) };
-        reads.keys.insert(key.clone());
+        let version = self.gathered().version(&key);
+        let (at_view, current) = (context.state_at(&key, version), context.peek(&key, version));
+        reads.keys.insert(key);
         if matches!(cause, Cause::Query) && reads.are_several() && self.can_read_view(context) {
             // The view will count, so the rest of this run would be wasted until that is current.
             context.require_current_view()?;
             context.viewed_values();
-            return Ok(self.gathered().value(name));
+            reads.is_at_view = true;
         }
-        let state = context.peek(&key, self.gathered().version(&key));
-        Ok(self.own_value(&key, state.map(|state| &state.value), reads))
-    }
-
-    /// Returns the value of a key's state if there is one, and else the view's.
-    fn own_value(&self, key: &Key, of_state: Option<&Option<Arc<Value>>>, reads: &mut Reads) -> Option<Arc<Value>> {
-        match of_state.filter(|_| !reads.ignores_states) {
+        if let Some(state) = at_view {
+            return Ok(state.value.clone());
+        }
+        match shown.or(current.map(|state| &state.value)).filter(|_| !reads.is_at_view) {
             Some(value) => {
-                reads.from_states.push((key.clone(), value.clone()));
-                value.clone()
+                reads.has_other_position = true;
+                Ok(value.clone())
             }
-            None => self.gathered().value(key.as_str()),
+            None => Ok(self.gathered().value(name)),
         }
     }
 
@@ -191,13 +199,16 @@ impl LuaService {
         context.require_nothing_missing()
     }
 
-    /// Counts these states as read. They must be in memory, and usable.
+    /// Counts these states as read. They must be in memory and usable, and agree with the view if that was read too.
     fn require_states(&self, keys: &BTreeSet<Key>, context: &mut ScriptContext<'_>) -> Result<(), Interrupt> {
         self.prefetch(keys, context)?;
         for key in keys {
             let state = context.state(key)?;
             context.must_have_seen(state.counted_at);
             state.require_usable(key)?;
+            if self.can_read_view(context) {
+                self.checked_version(key, context)?;
+            }
         }
         Ok(())
     }
@@ -209,13 +220,24 @@ impl LuaService {
         for key in keys {
             let version = self.gathered().version(&key);
             if context.may_refuse_keys() || !self.gathered().is_independent(&key) {
-                let known = context.peek(&key, version).filter(|_| !context.may_refuse_keys());
-                let state = known.map_or_else(|| context.fresh_state(&key), Ok);
-                outcome = outcome.and(state.and_then(|state| state.require_usable(&key)));
+                outcome = outcome.and(self.check_state(&key, version, context));
             }
             context.record_view_read(key, version);
         }
         context.require_nothing_missing().and(outcome)
+    }
+
+    /// Checks that the view's value of a key may stand for its state. `version` is the view's.
+    fn check_state(&self, key: &Key, version: Version, context: &mut ScriptContext<'_>) -> Result<(), Interrupt> {
+        let known = context.peek(key, version).filter(|_| !context.may_refuse_keys());
+        known.map_or_else(|| context.fresh_state(key), Ok)?.require_usable(key)?;
+        if let Some(state) = context.state_at(key, version) {
+            self.has_differing_folds.fetch_or(state.value != self.gathered().value(key.as_str()), Ordering::Relaxed);
+        } else if self.has_differing_folds.load(Ordering::Relaxed) {
+            // Only the state has the right value, so the two must meet.
+            return Err(if context.peek(key, version).is_some() { Interrupt::Behind } else { context.lack(key) });
+        }
+        Ok(())
     }
 }
 

@@ -13,7 +13,7 @@ use std::{
     collections::{BTreeMap, BTreeSet},
     fmt,
     path::Path,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::{Arc, Mutex, MutexGuard, PoisonError, atomic::AtomicBool},
 };
 
 use dacapo_core::{
@@ -73,6 +73,8 @@ pub struct LuaService {
     pub(super) refolding: Mutex<Refolding>,
     /// The types whose late listeners have needed the state without their event.
     pub(super) stateful_listeners: Mutex<BTreeSet<EventType>>,
+    /// Whether a key's state was seen to differ from its value in the view; see [`reads`](super::reads).
+    pub(super) has_differing_folds: AtomicBool,
     pub(super) read_failure: ReadFailure,
     /// The writes of listeners that no rebuild handler rebuilds, held until their completion is committed.
     pending: Mutex<BTreeMap<Position, BTreeMap<String, Live>>>,
@@ -111,6 +113,7 @@ impl LuaService {
             memo: Mutex::default(),
             refolding: Mutex::default(),
             stateful_listeners: Mutex::default(),
+            has_differing_folds: AtomicBool::default(),
             read_failure: ReadFailure::default(),
             pending: Mutex::default(),
             store: None,

@@ -272,12 +272,8 @@ impl LuaService {
         let demanding = sends.iter().filter(|sent| sent.demand != Demand::Nothing).map(|sent| &sent.key);
         let demanded: Vec<&Key> = demanding.chain(&guards).collect();
         context.states(demanded.iter().copied())?;
-        // Gathered values have no state of a key behind them, and scripts of the old platform have only such values.
-        let states_read = reads.into_iter().filter(|_| !self.is_old).filter_map(|name| Key::new(name).ok());
-        let states_read: Vec<Key> = states_read.filter(|key| context.has_read(key)).collect();
         if context.has_viewed_values() {
             self.prefetch(demanded, context)?;
-            states_read.iter().try_for_each(|key| self.checked_version(key, context).map(drop))?;
         }
         for key in guards {
             // The version is that of the key's own state. The gathered values of the key must be just as new.
@@ -290,7 +286,9 @@ impl LuaService {
                 versions.insert(sent.key.clone(), self.checked_version(&sent.key, context)?);
             }
         }
-        states_read.into_iter().filter(|key| !versions.contains_key(key)).for_each(|key| context.guard_read(key));
+        // Gathered values have no state of a key behind them, and scripts of the old platform have only such values.
+        let states_read = reads.into_iter().filter(|_| !self.is_old).filter_map(|name| Key::new(name).ok());
+        states_read.filter(|key| !versions.contains_key(key)).for_each(|key| context.guard_if_read(key));
         for SentEvent { event_type, key, correlation, data, line, caller, .. } in sends {
             if self.settings.compares {
                 sent_from::record(&event_type, &key, &data, cause, &line);

@@ -8,6 +8,10 @@ use serde_json::{Value, json};
 
 const KEYS: u64 = 300;
 
+fn fixture_of(text: &str) -> Fixture<LuaService> {
+    Fixture::of(LuaService::load(&Script::of("shelf.lua", text), &LuaSettings::default()).expect("it loads"))
+}
+
 /// The script counts its runs in a variable, which only a simulation would refuse.
 fn shelf(step: &str) -> Fixture<LuaService> {
     let text = format!(
@@ -26,8 +30,7 @@ fn shelf(step: &str) -> Fixture<LuaService> {
         bus:add_route('/books', GET, route)
         bus:add_route('/books', POST, route)"
     );
-    let service = LuaService::load(&Script::of("shelf.lua", &text), &LuaSettings::default()).expect("it loads");
-    let mut fixture = Fixture::of(service);
+    let mut fixture = fixture_of(&text);
     fixture.given((1..=KEYS).map(|n| Fact::new("Added", &format!("book-{n}"), &json!({ "count": 1 }))));
     fixture
 }
@@ -56,4 +59,15 @@ fn a_total_fails_if_a_rebuild_handler_has_failed_on_one_of_its_keys() {
     fixture.given([Fact::new("Added", "book-7", &json!({}))]);
     let response = fixture.when_request("GET", "/books", &()).response();
     assert!(response.status == 500 && response.body.contains("the state of book-7 cannot be used"), "{response:?}");
+}
+
+#[test]
+fn several_keys_show_their_own_states_although_only_the_view_shows_other_keys_to_a_rebuild_handler() {
+    let mut fixture = fixture_of(
+        "bus:register('shelf')
+        bus:add_rebuild_handler('Added', function(_, key, _, n) redis:set(key, n * (redis:get('rate') or 1)) end)
+        bus:add_route('/books', GET, function() return HTTP_OK, { redis:get('rate'), redis:get('book') } end)",
+    );
+    fixture.given([Fact::new("Added", "rate", &3), Fact::new("Added", "book", &10)]);
+    fixture.when_request("GET", "/books", &()).then_body(&[3, 10]);
 }

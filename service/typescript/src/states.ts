@@ -19,6 +19,8 @@ import type { Known } from "./step.js";
 const KEYS_MAX = 100_000;
 // An instance has two caches. With its deliveries and reads, they fit into a heap of 256 MiB.
 const STATES_BYTES_MAX = 64 << 20;
+/** Without these, a huge state would be folded again after each use of another. */
+const KEPT_WHATEVER_SIZE = 8;
 // A lighter state is not worth measuring.
 const MEASURED_FROM_BYTES = 1024;
 
@@ -318,7 +320,7 @@ export class States<State> {
 
   /** Drops the states that were used longest ago. One that is being read stays, or its read would never end. */
   private makeRoom(inUse: string): void {
-    while (this.entries.size > KEYS_MAX || this.weight > STATES_BYTES_MAX) {
+    while (this.entries.size > KEYS_MAX || (this.weight > STATES_BYTES_MAX && this.entries.size > KEPT_WHATEVER_SIZE)) {
       const oldest = this.entries.findOldest((key) => key !== inUse && !this.wanted.has(key));
       if (oldest === undefined) return;
       this.drop(oldest);

@@ -11,10 +11,10 @@ end
 bus:add_route("/moves", POST, function(_, _, _, data)
   bus:send("Moved", "acc-" .. data.from, true, nil, { pence = -data.pence })
   bus:send("Moved", "acc-" .. data.to, true, nil, { pence = data.pence })
-  bus:send("AuditDue", "audit-" .. data.from, true, nil, {})
+  bus:send("AuditDue", "acc-" .. data.from, true, nil, {})
   return HTTP_OK, {}
 end)
 
 bus:add_route("/total", GET, function() return HTTP_OK, total() end)
 
-bus:add_event_listener("AuditDue", function(_, key) bus:send("Audited", key, true, nil, total()) end)
+bus:add_event_listener("AuditDue", function(_, key) bus:send("Audited", "audit-" .. key, true, nil, total()) end)
