@@ -105,6 +105,32 @@ fn a_route_does_not_fail_on_two_keys_that_it_has_read_around_one_commit() {
 }
 
 #[test]
+fn a_listener_with_its_own_key_and_a_refusal_with_a_gathered_value_read_at_one_position() {
+    let service = "bus:register('shop')
+        bus:add_rebuild_handler('Moved', function(_, key, _, n)
+          redis:set(key, (redis:get(key) or 0) + n)
+          if key == 'b' then redis:set('copy', redis:get(key)) end
+        end)
+        local function sum(one, other) return { sum = (redis:get(one) or 0) + (redis:get(other) or 0) } end
+        bus:add_event_listener('Moved', function() end)
+        bus:add_event_listener('AuditDue', function(_, key) bus:send('Audited', 'audits', true, nil, sum(key, 'b')) end)
+        bus:add_route('/moves', POST, function()
+          bus:send('AuditDue', 'a', true, nil, {})
+          bus:send('Moved', 'a', true, nil, -1)
+          bus:send('Moved', 'b', true, nil, 1)
+          return 200
+        end)
+        bus:add_route('/refusals', POST, function() return 409, sum('a', 'copy') end)";
+    let workload = "bus:actions({ service = 'shop', 'POST /moves', 'POST /refusals' })
+        bus:invariant('sum_is_zero', {
+          on = { Audited = function(_, event) assert(event.data.sum == 0, 'a listener has seen half a commit') end },
+          rules = { ['POST /refusals'] = function(_, request) assert(request.response.sum == 0, 'a refusal has') end },
+        })";
+    let line = "sim --seeds 3 --profile calm --lasting 1s --operations 40 --no-shrink";
+    printed(&project("reach-position", service, workload), line, 0);
+}
+
+#[test]
 fn a_campaign_that_lacks_a_fault_of_the_bus_makes_up_for_its_light_seeds() {
     let service = "bus:register('shop')
         bus:add_route('/often', POST, function() bus:send('Done', 'all', true, nil, {}) return 200 end)
