@@ -109,7 +109,7 @@ def only_a_recorded_request_can_be_rehearsed(world):
     service = world.service()
     (world.folder / "accounts.lua").write_text("""
         bus:register("accounts")
-        bus:add_rebuild_handler("Deposited", function() end)
+        for _, type in ipairs({ "Deposited", "Withdrawn", "Paid", "Signed" }) do bus:add_rebuild_handler(type, function() end) end
         bus:add_route("/accounts/{id}", POST, function() return HTTP_OK, {} end)""")
 
     def rehearsed(since, code):

@@ -234,7 +234,8 @@ mod tests {
     fn the_largest_pages_of_two_streams_fit_into_half_a_queue() {
         let outbox = Outbox::new(dacapo_core::Limits::default().send_queue_bytes_max / 2);
         let event = NewEvent::new(EventId::of("e-1"), EventType::of("Paid"), Key::of("k"), &"x".repeat(1_000_000));
-        let events = vec![Arc::new(event.accepted(Position(1), Version(1), WallTime(1))); 3];
+        let event = Arc::new(event.accepted(Position(1), Version(1), WallTime(1)));
+        let events = vec![event; 3];
         let page = Events { request: 1, events, heads: Vec::new(), position: Position(3), more: true };
         for _ in 0..8 {
             outbox.push(Item::Frame(page.clone().into())).expect("there is room");

@@ -1,6 +1,7 @@
 //! What `benches/speed/recipes` times in Rust. It runs a service, or judges a store by an invariant.
 
 #![expect(clippy::needless_pass_by_value, reason = "handlers and routes have given signatures")]
+#![expect(clippy::print_stdout, reason = "it prints the report of a check")]
 
 #[path = "../../../cli/tests/suite/readme/payment.rs"]
 mod payment;

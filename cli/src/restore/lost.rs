@@ -154,12 +154,11 @@ fn bring_back(
     let mut source =
         if is_store(from) { Some(open_former(from).map_err(|error| unreadable(from, error))?) } else { None };
     let is_export = source.is_none();
-    let mut former = match &mut source {
-        Some(source) => Former::of_source(source, store).map_err(|error| unreadable(from, error))?,
-        None => {
-            let again = from.is_file().then(|| read_export(from)).transpose()?;
-            Former::of_export(read_export(from)?, again, store)?
-        }
+    let mut former = if let Some(source) = &mut source {
+        Former::of_source(source, store).map_err(|error| unreadable(from, error))?
+    } else {
+        let again = from.is_file().then(|| read_export(from)).transpose()?;
+        Former::of_export(read_export(from)?, again, store)?
     };
     let scope = if arguments.redeliver { Scope::Repair } else { Scope::Everything };
     let interrupt = Interrupt::listen().map_err(|error| StoreError::Io(error.to_string()))?;
