@@ -107,8 +107,8 @@ impl Played {
                 let events = of_key.filter(wanted).cloned().collect();
                 self.say(Events { request, events, heads: vec![head], position, more: false });
             }
-            ToBus::Rebuild(Rebuild { request, after, types, .. }) => {
-                self.followed.push(after.0);
+            ToBus::Rebuild(Rebuild { request, after, types, follow, .. }) => {
+                self.followed.extend(follow.then_some(after.0));
                 let wanted = |event: &&Arc<Event>| event.position > after && types.contains(&event.event_type);
                 let events = self.log.iter().filter(wanted).cloned().collect();
                 self.say(Events { request, events, heads: Vec::new(), position, more: false });
