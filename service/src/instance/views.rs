@@ -46,6 +46,7 @@ pub(super) struct View {
     /// The probe in flight: its request number, and the input at which it was sent.
     probe: Option<(u64, u64)>,
     /// The input at which the last finished probe was sent. The view has all that the log had then.
+    #[cfg_attr(not(feature = "lua"), allow(dead_code, reason = "only scripts ask"))]
     probed_at: u64,
     /// The last page has ended before the end of the log, and so perhaps within a commit.
     is_within_commit: bool,
