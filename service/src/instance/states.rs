@@ -203,6 +203,7 @@ impl States {
     }
 
     /// Returns the end of the log at the time when the bus reported this state's version. `None` if it was not reported.
+    #[cfg_attr(not(feature = "lua"), allow(dead_code, reason = "only scripts ask"))]
     pub(super) fn head_reported_at(&self, key: &Key) -> Option<Position> {
         self.get(key)
             .filter(|entry| entry.compared.is_some() && entry.reported_head == entry.version)
