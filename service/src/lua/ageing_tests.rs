@@ -272,6 +272,26 @@ fn a_value_that_grows_is_held_a_few_times_and_can_be_taken_back() {
 }
 
 #[test]
+fn the_view_has_the_value_of_a_state_that_was_folded_without_other_keys() {
+    let fold = "if n == 3 then redis:set(key, (value or 0) + (redis:get('rate') or 0))
+                elseif n == 5 then redis:set(key, 0) else redis:set(key, (value or 0) + 10) end";
+    let folder = Scratch::new("ageing");
+    let at = StateAt::Sqlite(folder.join("state.db"));
+    let mut state = LuaState::default();
+    for (position, key, version) in [(1, "rate", 1), (2, "k", 1), (3, "k", 2), (4, "k", 3), (5, "k", 4)] {
+        let service = script(fold, "1", false).kept_at(&at, "shop-1", None).unwrap();
+        let event = event("Unheard", key, position, version);
+        service.follow(&event);
+        if key == "k" {
+            service.apply(&event.key, &mut state, &event);
+        }
+        let gathered = service.gathered();
+        assert_eq!(gathered.state_value("k"), state.value, "at {position}");
+        assert_eq!(gathered.value("k") != state.value, [3, 4].contains(&position), "at {position}");
+    }
+}
+
+#[test]
 fn a_state_in_sqlite_is_the_same_as_in_memory_and_only_a_part_is_held() {
     let fold = "redis:set(key, { n / 7, value and value[1] }) redis:set('by/' .. n, n) redis:del('by/' .. n // 3)";
     let folder = Scratch::new("ageing");

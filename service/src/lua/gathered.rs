@@ -17,6 +17,7 @@ use serde_json::Value;
 
 use super::{
     former::{Former, is_large},
+    memo::After,
     run::ValueWrite,
     store::{Change, Live, SavedRows, Snapshot},
     tables::Tables,
@@ -58,6 +59,11 @@ fn link_mark(name: &str) -> String {
     format!("{LINKED}{:08x}", digest_of(0, name) as u32)
 }
 
+/// Names the hidden value that holds a key's state while that differs from the key's gathered value: a list of one or none.
+fn name_of_state(key: &str) -> String {
+    hidden("state", key)
+}
+
 fn name_of_found(position: Position) -> String {
     hidden("found", &format!("{:020}", position.0))
 }
@@ -96,6 +102,8 @@ pub(super) struct GatheredView {
     failed: BTreeSet<Position>,
     /// Whether a part of the log was followed without marking linked keys.
     lacks_marks: bool,
+    /// Whether the state of any key has differed from its gathered value. It saves most scripts a look-up for each event.
+    has_differing_states: bool,
 }
 
 impl GatheredView {
@@ -110,6 +118,7 @@ impl GatheredView {
 
     fn check_marks(&mut self) {
         self.lacks_marks = self.value(MARKED_UNTIL).and_then(|until| until.as_u64()).unwrap_or(0) != self.position.0;
+        self.has_differing_states = !self.tables.names(&name_of_state("")).is_empty();
     }
 
     /// Lets the store hold what does not fit into memory. If `is_partial`, the snapshot has left those values out.
@@ -147,6 +156,28 @@ impl GatheredView {
 
     pub(super) fn value(&self, key: &str) -> Option<Arc<Value>> {
         self.tables.value(key)
+    }
+
+    /// Returns the value that a key's own state has at this position.
+    pub(super) fn state_value(&self, key: &str) -> Option<Arc<Value>> {
+        self.differing_state(key).map_or_else(|| self.value(key), |After(value)| value)
+    }
+
+    /// Returns that value only if it is not the gathered one, for which a rebuild handler has seen other keys.
+    pub(super) fn differing_state(&self, key: &str) -> Option<After> {
+        let stored = self.has_differing_states.then(|| self.value(&name_of_state(key)))??;
+        Some(After(stored.get(0).cloned().map(Arc::new)))
+    }
+
+    /// Records the value of a key's own state after the latest event.
+    pub(super) fn set_state_value(&mut self, key: &str, value: Option<&Arc<Value>>, change: &mut Change) {
+        let differs = self.value(key).as_ref() != value;
+        if differs || self.differing_state(key).is_some() {
+            let stored = differs.then(|| Arc::new(value.map(|value| Value::clone(value)).into_iter().collect()));
+            self.has_differing_states = true;
+            self.tables.set(name_of_state(key), stored.clone());
+            change.values.push((name_of_state(key), stored));
+        }
     }
 
     /// The latest followed version of a key.

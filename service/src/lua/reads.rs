@@ -6,12 +6,9 @@
 //! * A call never stops at a missing state. It goes on with the view's value, so that one void run finds all that it lacks.
 //! * If all its keys are guarded, or there is only one, their states count. The bus or the instance confirms them.
 //! * Otherwise the view counts, since it has all keys at one position. That needs no state, however many keys there are.
-//! * Only the view shows other keys to a rebuild handler. So the two may differ for a *linked* key, and then the state is right.
+//! * Only the view shows other keys to a rebuild handler. Where that changes a key's value, the view has the state's too.
 
-use std::{
-    collections::BTreeSet,
-    sync::{Arc, atomic::Ordering},
-};
+use std::{collections::BTreeSet, sync::Arc};
 
 use dacapo_core::{Event, Key, Version, planted::Bug};
 use serde_json::{Value, json};
@@ -169,7 +166,7 @@ impl LuaService {
                 reads.has_other_position = true;
                 Ok(value.clone())
             }
-            None => Ok(self.gathered().value(name)),
+            None => Ok(self.gathered().state_value(name)),
         }
     }
 
@@ -220,24 +217,17 @@ impl LuaService {
         for key in keys {
             let version = self.gathered().version(&key);
             if context.may_refuse_keys() || !self.gathered().is_independent(&key) {
-                outcome = outcome.and(self.check_state(&key, version, context));
+                outcome = outcome.and(Self::check_state(&key, version, context));
             }
             context.record_view_read(key, version);
         }
         context.require_nothing_missing().and(outcome)
     }
 
-    /// Checks that the view's value of a key may stand for its state. `version` is the view's.
-    fn check_state(&self, key: &Key, version: Version, context: &mut ScriptContext<'_>) -> Result<(), Interrupt> {
+    /// Checks that the state of a key is usable. `version` is the view's.
+    fn check_state(key: &Key, version: Version, context: &mut ScriptContext<'_>) -> Result<(), Interrupt> {
         let known = context.peek(key, version).filter(|_| !context.may_refuse_keys());
-        known.map_or_else(|| context.fresh_state(key), Ok)?.require_usable(key)?;
-        if let Some(state) = context.state_at(key, version) {
-            self.has_differing_folds.fetch_or(state.value != self.gathered().value(key.as_str()), Ordering::Relaxed);
-        } else if self.has_differing_folds.load(Ordering::Relaxed) {
-            // Only the state has the right value, so the two must meet.
-            return Err(if context.peek(key, version).is_some() { Interrupt::Behind } else { context.lack(key) });
-        }
-        Ok(())
+        known.map_or_else(|| context.fresh_state(key), Ok)?.require_usable(key)
     }
 }
 

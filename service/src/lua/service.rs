@@ -13,7 +13,7 @@ use std::{
     collections::{BTreeMap, BTreeSet},
     fmt,
     path::Path,
-    sync::{Arc, Mutex, MutexGuard, PoisonError, atomic::AtomicBool},
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
 };
 
 use dacapo_core::{
@@ -73,8 +73,6 @@ pub struct LuaService {
     pub(super) refolding: Mutex<Refolding>,
     /// The types whose late listeners have needed the state without their event.
     pub(super) stateful_listeners: Mutex<BTreeSet<EventType>>,
-    /// Whether a key's state was seen to differ from its value in the view; see [`reads`](super::reads).
-    pub(super) has_differing_folds: AtomicBool,
     pub(super) read_failure: ReadFailure,
     /// The writes of listeners that no rebuild handler rebuilds, held until their completion is committed.
     pending: Mutex<BTreeMap<Position, BTreeMap<String, Live>>>,
@@ -85,6 +83,9 @@ pub struct LuaService {
 
 /// The most entries in `pending`.
 const PENDING_MAX: usize = 1_024;
+
+/// It rises when the view comes to hold something that only the whole log can tell.
+const VIEW_REVISION: u32 = 2;
 
 /// A warning names at most this many keys.
 const NAMES_SHOWN: usize = 10;
@@ -113,7 +114,6 @@ impl LuaService {
             memo: Mutex::default(),
             refolding: Mutex::default(),
             stateful_listeners: Mutex::default(),
-            has_differing_folds: AtomicBool::default(),
             read_failure: ReadFailure::default(),
             pending: Mutex::default(),
             store: None,
@@ -147,16 +147,21 @@ impl LuaService {
     /// Opens a state store, and continues from it. Of a state in SQLite, only a part is held in memory.
     pub fn kept_at(self, at: &StateAt, instance: &str, tls_ca: Option<&Path>) -> Result<Self, StoreError> {
         let StateAt::Sqlite(path) = at else {
-            return Ok(match at.open_trusting(self.name.as_str(), instance, self.code(), tls_ca)? {
+            return Ok(match at.open_trusting(self.name.as_str(), instance, self.code_of_store(), tls_ca)? {
                 Some(Opened { snapshot, store }) => self.kept_in(snapshot, store),
                 None => self,
             });
         };
-        let Readable { opened, saved, is_partial } = Readable::open(path, self.code(), self.read_failure())?;
+        let Readable { opened, saved, is_partial } = Readable::open(path, self.code_of_store(), self.read_failure())?;
         let service = self.kept_in(opened.snapshot, opened.store);
         // Without a checkpoint, the store is being cleared.
         service.gathered().attach_store(saved, is_partial && service.checkpoint.is_some());
         Ok(service)
+    }
+
+    /// Identifies how the values in a state store were made. A store with another code is rebuilt from the log.
+    fn code_of_store(&self) -> u32 {
+        if self.is_old { self.code() } else { self.code().wrapping_add(VIEW_REVISION) }
     }
 
     /// Returns a cell that is set if the instance has ended because its state store could not be read.

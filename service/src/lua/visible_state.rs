@@ -179,7 +179,10 @@ impl LuaService {
         }
         let own = self.gathered().value(event.key.as_str());
         let keep_old = self.is_handled(&event.event_type);
-        if let Some(After(value)) = self.cached_result(event, own.as_ref()) {
+        let differing = self.gathered().differing_state(event.key.as_str());
+        if differing.is_none()
+            && let Some(After(value)) = self.cached_result(event, own.as_ref())
+        {
             let written = ValueWrite { value, line: String::new() };
             return self.gathered().apply(event, [(event.key.as_str().to_owned(), written)].into(), keep_old);
         }
@@ -214,12 +217,21 @@ impl LuaService {
             && self
                 .rebuild_own(own.as_ref(), event)
                 .is_some_and(|(alone, _)| alone.run.writes.get(key) != run.writes.get(key));
+        // The key's own state is folded without other names, so it may differ from here on.
+        let may_differ = (read_other || differing.is_some()) && !self.gathered().is_foreign(key);
+        let mut state = differing.map_or(own, |After(value)| value);
+        if may_differ {
+            self.fold_own(&mut state, event);
+        }
         let changed = run.changed(&event.key);
         let registered = &self.vm.registered;
         let mut gathered = self.gathered();
         let mut change = gathered.apply(event, run.writes, keep_old);
         for name in linked {
             gathered.link(&name, &mut change);
+        }
+        if may_differ {
+            gathered.set_state_value(key, state.as_ref(), &mut change);
         }
         if holds_a_number {
             gathered.make_foreign(&event.key, &mut change);
