@@ -101,14 +101,9 @@ impl Trial {
 fn requests_that_never_overlap_are_warned_of_and_no_strict_pass() {
     let Some(trial) = Trial::of("overlap", &[&WRITES.replace("customer = n % customers,", "")]) else { return };
     trial.sim("well", CALM, 0, &["WARNING", "no two requests ever overlapped", "customer = n % customers"]);
-    trial.sim("well", &format!("{CALM} --strict --stats"), 3, &["inconclusive", "0 of 8 requests met another"]);
+    trial.sim("well", &format!("{CALM} --strict --stats"), 3, &["inconclusive", "no two requests ever overlapped"]);
     trial.write("w.lua", WRITES);
-    trial.sim(
-        "well",
-        &format!("{CALM} --strict --stats"),
-        0,
-        &["responses app PUT /notes/* 200: 8", "6 of 8 requests met"],
-    );
+    trial.sim("well", &format!("{CALM} --strict --stats"), 0, &["responses app PUT /notes/* 200: 8"]);
 }
 
 #[test]

@@ -285,11 +285,15 @@ fn most_seeds_are_light_and_the_others_are_as_their_profile_says() {
     let scenario = scenario(&long_list("reach-mix", ""));
     let swarm = Profile::swarm();
     let mut light = Vec::new();
-    // The seeds 2 and 4 have all faults, but their jumps come late.
-    for seed in (1..=100).filter(|seed| ![2, 4].contains(seed)) {
+    // All seeds may have their jumps moved.
+    let without_jumps = |mut plan: Plan| {
+        plan.faults.retain(|fault| !fault.family.is_of_deadlines());
+        plan
+    };
+    for seed in 1..=100 {
         let draw = |profile: &Profile| Plan::try_draw(&scenario, seed, profile);
         let plan = Mix::SizedByUser.draw(&scenario, seed, &swarm, draw).unwrap();
-        light.extend((plan != draw(&swarm).unwrap()).then_some(plan));
+        light.extend((without_jumps(plan.clone()) != without_jumps(draw(&swarm).unwrap())).then_some(plan));
     }
     assert_eq!((light.len(), light[6].seed), (83, 9));
     let mut with_early_jumps = BTreeSet::new();
@@ -344,6 +348,71 @@ fn a_service_that_first_registers_after_an_event_is_named_with_its_line() {
     let text = printed(&shop, "sim --profile calm --seeds 1", 1);
     assert!(text.contains("shop first registers for Placed") && !text.contains("No service takes"), "{text}");
     assert!(text.contains("look at services/shop.lua:1, which lets the service start after the event"), "{text}");
+}
+
+/// Takes a seat of a slot, without a guard. With `LIMITED`, a slot has only one.
+const SEATS: &str = r#"bus:register("shop")
+bus:add_rebuild_handler("Taken", function(_, key) redis:set(key, true) end)
+bus:add_route("/parcels/{id}", POST, function(_, _, args) bus:send("Made", "parcel-" .. args.id, true, nil, {}) return 201 end)
+bus:add_route("/parcels/{id}/book", POST, function(_, _, args, data)
+  if LIMITED and redis:get_unguarded("slot-" .. data.slot) then return 409 end
+  bus:send("Taken", "slot-" .. data.slot, true, nil, {}) return 200
+end)"#;
+
+#[test]
+fn a_pass_names_a_route_whose_shared_key_no_two_ids_have_raced_for() {
+    let passed = |name: &str, second_at: u32| {
+        let workload = format!(
+            "local function book(n, at)
+               return {{ service = 'shop', path = '/parcels/p' .. n .. '/book', body = {{ slot = 's1' }}, customer = n, at = at }}
+             end
+             bus:workload(function() return {{ book(0, 1), book(1, {second_at}), {{ service = 'shop', path = '/parcels/p0', at = 1, customer = 2 }} }} end)"
+        );
+        printed(
+            &project(name, &SEATS.replace("LIMITED", "false"), &workload),
+            "sim --seeds 2 --profile calm --strict",
+            0,
+        )
+    };
+    let apart = passed("reach-apart", 3);
+    assert!(apart.contains("not raced POST /parcels/{id}/book for slot-s1"), "{apart}");
+    let together = passed("reach-together", 1);
+    assert!(!together.contains("not raced"), "{together}");
+}
+
+#[test]
+fn a_story_in_lua_brings_two_parcels_to_one_seat_and_its_mistakes_are_named() {
+    let workload = |stories: &str| {
+        format!(
+            "bus:actions({{ service = 'shop', ids = {{ slot = 1 }}, stories = {stories},
+               {{ 'POST /parcels/{{parcel}}', makes = 'parcel' }}, {{ 'POST /parcels/{{parcel}}/book', {{ slot = '{{slot}}' }}, name = 'book' }} }})
+             bus:invariant('one_seat', {{ on = {{ Taken = function(slot) assert(not slot.is_taken, 'is overbooked') slot.is_taken = true end }} }})"
+        )
+    };
+    let shop = |stories: &str| project("reach-story", &SEATS.replace("LIMITED", "true"), &workload(stories));
+    let text = printed(&shop("{ { 'POST /parcels/{parcel}', 'book' } }"), "sim --seeds 5 --no-shrink", 1);
+    assert!(text.contains("is overbooked"), "{text}");
+    for (stories, mistake) in [
+        ("{ { 'boook' } }", "story 1 has \"boook\", but no action has that `name`"),
+        ("{ 'book' }", "`stories` must be a list of tables"),
+        ("{ { 'book', weight = 2 } }", "story 1 must be a list of strings"),
+    ] {
+        let text = printed(&shop(stories), "sim --seeds 1", 2);
+        assert!(text.contains(mistake), "{text}");
+    }
+}
+
+#[test]
+fn a_run_with_many_requests_has_more_customers_unless_their_number_is_given() {
+    let scenario = scenario(&long_list("reach-customers", ""));
+    let customers = |operations, adds_customers| {
+        let profile = Profile { operations, adds_customers, ..Profile::swarm() };
+        Plan::try_draw(&scenario, 1, &profile).unwrap().settings.customers
+    };
+    assert_eq!(
+        [customers(80, true), customers(300, true), customers(1_000, true), customers(300, false)],
+        [4, 15, 32, 4]
+    );
 }
 
 #[test]

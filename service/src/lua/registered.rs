@@ -27,6 +27,8 @@ pub struct DeclaredActions {
     pub ids: BTreeMap<String, serde_json::Value>,
     /// The options of each action, with its `method` and `path`.
     pub list: Vec<serde_json::Value>,
+    /// The actions of each story, by their names, or their methods and paths.
+    pub stories: Vec<Vec<String>>,
     /// Generates the body of the action with a given index, counted from 1.
     pub(super) bodies: Handler,
 }

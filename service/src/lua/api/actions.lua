@@ -1,7 +1,7 @@
 -- Reads the table of bus:actions. Returns it as plain data without the bodies, and the function that draws a body.
 local list, depth_max = ...
 
-local OF_LIST = { service = "string", ids = "table" }
+local OF_LIST = { service = "string", ids = "table", stories = "table" }
 local OF_ACTION = {
   service = "string", makes = "string", id = "string", name = "string", after = "string",
   after_event = "table", same_customer = "boolean", weight = "number",
@@ -35,7 +35,21 @@ local function drawn(value, depth)
   return copy
 end
 
+-- Returns the items of a table that must be a list of values of one type.
+local function listed(given, kind, what)
+  local found = json.list()
+  for place, item in pairs(given) do
+    if type(item) ~= kind or math.type(place) ~= "integer" or place < 1 or place > #given then
+      refuse("%s must be a list of %ss; write stories = { { \"pay\", \"refund\" } }", what, kind)
+    end
+    found[place] = item
+  end
+  return found
+end
+
 local declared, bodies = options(list, OF_LIST, #list, "bus:actions"), {}
+declared.stories = listed(declared.stories or {}, "table", "`stories`")
+for place, story in ipairs(declared.stories) do declared.stories[place] = listed(story, "string", "story " .. place) end
 declared.list = json.list()
 for place = 1, #list do
   local row = type(list[place]) == "table" and list[place] or { list[place] }

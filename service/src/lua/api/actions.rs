@@ -23,6 +23,7 @@ struct Read {
     #[serde(default)]
     ids: BTreeMap<String, Value>,
     list: Vec<Value>,
+    stories: Vec<Vec<String>>,
 }
 
 pub(super) fn actions(lua: &Lua, arguments: &mut Arguments<'_>, registered: &mut Registrations) -> mlua::Result<()> {
@@ -45,7 +46,7 @@ fn parse_actions(lua: &Lua, list: Table) -> Result<DeclaredActions, String> {
     let (plain, function): (LuaValue, Function) =
         reader.call((list, value::DEPTH_MAX)).map_err(|error| message_of(&error))?;
     let plain = value::of_lua(lua, &plain).map_err(|error| format!("bus:actions: {}", message_of(&error)))?;
-    let Read { service, ids, mut list } =
+    let Read { service, ids, mut list, stories } =
         serde_json::from_value(plain).map_err(|_| "`ids` needs names; write ids = { user = 2 }")?;
     for (number, action) in (1..).zip(&mut list) {
         if let Some(event) = action.get_mut("after_event") {
@@ -56,6 +57,7 @@ fn parse_actions(lua: &Lua, list: Table) -> Result<DeclaredActions, String> {
         service,
         ids,
         list,
+        stories,
         bodies: Handler { function, line: line(lua), caller: crate::lua::caller::Caller::of(lua) },
     })
 }

@@ -24,7 +24,8 @@ const LASTING_US: RangeInclusive<u64> = 1_000_000..=30 * 86_400_000_000;
 #[derive(Debug, Clone, Default, Args)]
 #[command(next_help_heading = "The size of a run")]
 pub struct ShapeArguments {
-    /// How many simulated customers send the workload's requests [default: as the profile says]
+    /// How many simulated customers send the workload's requests [default: as the profile says; more for many
+    /// requests of actions]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=100))]
     pub customers: Option<u32>,
     /// About how many operations a run has [default: as the workload's line `-- sim:` or the profile says; more for a
@@ -69,7 +70,9 @@ pub(crate) fn parse(name: &str) -> anyhow::Result<Profile> {
         let (what, value) = part.split_once('=').ok_or_else(|| invalid("use NAME=VALUE"))?;
         let no_number = || invalid("that is not a whole number");
         match what {
-            "customers" => profile.customers = value.parse().map_err(|_| no_number())?,
+            "customers" => {
+                (profile.customers, profile.adds_customers) = (value.parse().map_err(|_| no_number())?, false)
+            }
             "operations" => profile.operations = value.parse().map_err(|_| no_number())?,
             "lasting" => {
                 let lasting = duration::parse(value).ok_or_else(|| invalid("that is not a duration, such as 30s"))?;

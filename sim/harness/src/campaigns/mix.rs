@@ -7,8 +7,8 @@
 //! * It has more operations for a longer list of actions, unless the user has set their number.
 //! * Most of its faults of calls last for the whole run, and all spare the same calls. An outage would end a workflow at its first call.
 //! * Some light seeds leave the effects of those calls unknown. A plan with few requests has few calls, so it does that more often.
-//! * Mostly, time jumps only when few requests are left. A jump fires the timers of all workflows, and so ends them.
 //! * The other seeds are *full*: they have all faults, stores and engines. Planned faults stay as they are in every seed.
+//! * In all seeds, time mostly jumps only when few requests are left. A jump fires the timers of all workflows, and so ends them.
 //! * A campaign that would be inconclusive adds a full seed for each light one, since what it lacks may need the other faults.
 
 use dacapo_properties::Scenario;
@@ -52,7 +52,7 @@ const QUIET_PERMILLE: u32 = 500;
 /// The spread of latencies is divided by this, since a customer that is still busy comes too late for its race.
 const SPREAD_DIVISOR: u64 = 3;
 
-/// The share of light seeds in which time may jump at any moment. In the others, `BEFORE_JUMPS_PERCENT` of requests come first.
+/// The share of later seeds in which time may jump at any moment. In all others, `BEFORE_JUMPS_PERCENT` of requests come first.
 const EARLY_JUMPS_PERMILLE: u32 = 125;
 const BEFORE_JUMPS_PERCENT: usize = 90;
 
@@ -80,15 +80,28 @@ impl Mix {
         profile: &Profile,
         draw: impl FnOnce(&Profile) -> Result<Plan, E>,
     ) -> Result<Plan, E> {
-        if !self.applies_to(scenario) || !has_light_turn(scenario.has_programs_on_bus(), seed) {
+        if !self.applies_to(scenario) {
             return draw(profile);
         }
-        if EARLY_FULL_SEEDS.contains(&seed) {
-            // An early jump would end the workflows that the faults of the bus are to disturb.
-            let mut plan = draw(profile)?;
+        let mut plan = if is_light(scenario.has_programs_on_bus(), seed) {
+            self.draw_light(scenario, seed, profile, draw)?
+        } else {
+            draw(profile)?
+        };
+        // A campaign of a few seeds cannot spare one.
+        if seed <= DOUBTING_SEEDS || !Stream::new(seed, "early jumps").chance(EARLY_JUMPS_PERMILLE) {
             put_jumps_last(&mut plan);
-            return Ok(plan);
         }
+        Ok(plan)
+    }
+
+    fn draw_light<E>(
+        self,
+        scenario: &dyn Scenario,
+        seed: u64,
+        profile: &Profile,
+        draw: impl FnOnce(&Profile) -> Result<Plan, E>,
+    ) -> Result<Plan, E> {
         let mut light = Profile { disk_permille: 0, ..profile.clone() };
         let is_quiet = Stream::new(seed, "quiet").chance(QUIET_PERMILLE);
         light.families.retain(|kind, _| changes_outcomes(*kind) || (!is_quiet && disturbs_services(*kind)));
@@ -104,9 +117,6 @@ impl Mix {
         aim_at_calls(&mut plan);
         let trusts_bus = seed > DOUBTING_SEEDS && !scenario.has_programs_on_bus();
         plan.details.trusts_bus = trusts_bus;
-        if !Stream::new(seed, "early jumps").chance(EARLY_JUMPS_PERMILLE) {
-            put_jumps_last(&mut plan);
-        }
         Ok(plan)
     }
 }

@@ -2,6 +2,7 @@
 
 mod actions;
 mod clients;
+mod competition;
 mod conflicts;
 mod exposure;
 mod known_types;
@@ -23,8 +24,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 
 use self::{
-    clients::Clients, conflicts::Losers, never_called::EntryPoint, parked::ParkedKeys, released::PassedViolations,
-    seen_in_log::SeenInLog, traffic::Traffic, warned::WarningCounts,
+    clients::Clients, competition::Competition, conflicts::Losers, never_called::EntryPoint, parked::ParkedKeys,
+    released::PassedViolations, seen_in_log::SeenInLog, traffic::Traffic, warned::WarningCounts,
 };
 pub use self::{
     exposure::Exposure,
@@ -63,6 +64,8 @@ pub struct Tested {
     change_refused: Option<String>,
     #[serde(default)]
     traffic: Traffic,
+    #[serde(default, skip_serializing_if = "Competition::is_empty")]
+    competition: Competition,
     #[serde(default, skip_serializing_if = "Clients::is_empty")]
     clients: Clients,
     /// Whether any final read was sent; `None` if there were none to send or skip.
@@ -128,6 +131,7 @@ impl Tested {
         self.changed |= other.changed;
         self.change_refused = self.change_refused.take().or_else(|| other.change_refused.clone());
         self.traffic.add(&other.traffic);
+        self.competition.add(&other.competition);
         self.clients.add(&other.clients);
         // `None` < `Some(false)` < `Some(true)`, so it is enough that one run has done it.
         self.inspected = self.inspected.max(other.inspected);
@@ -281,7 +285,7 @@ impl Tested {
         self.traffic.not_ready_warnings().chain(self.traffic.folder_warnings())
     }
 
-    /// Prints the answers by route and status, and how many requests overlapped.
+    /// Prints the answers by route and status, and then the reach.
     pub fn print_answers(&self, out: &dyn Printer) {
         if self.routes.is_empty() {
             self.traffic.print_responses(out);
@@ -289,9 +293,12 @@ impl Tested {
         }
     }
 
-    /// Prints only how many of the planned requests were sent, and the routes that seldom succeeded.
+    /// Prints only how many of the planned requests were sent, the routes that seldom succeeded, and those that never raced.
     pub fn print_reach(&self, out: &dyn Printer) {
         self.traffic.print_reach(out, self.runs.as_drawn, &self.invariants.untested);
+        if self.routes.is_empty() {
+            reach::print_not_raced(out, &self.competition.missing());
+        }
     }
 
     /// Prints the calls that the simulator refused, and how programs ended by themselves.

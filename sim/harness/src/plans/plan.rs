@@ -418,7 +418,7 @@ impl Plan {
         // A hostile client tests more if the bus requires tokens.
         settings.guarded |= mask.contains_key(&Family::HostileClient)
             && Stream::new(seed, "guarded for a stranger").chance(GUARDED_FOR_STRANGER_PERMILLE);
-        plan.faults = swarm::faults(seed, &mask, &Cast::of(scenario, profile.customers), settings);
+        plan.faults = swarm::faults(seed, &mask, &Cast::of(scenario, settings.customers), settings);
         plan.mask = mask;
 
         // Reduces the drawn updates and forgettings to those that this plan can have.
@@ -434,13 +434,14 @@ impl Plan {
         let mut stream = Stream::new(seed, "workload");
         // Operations begin in the first three quarters of the run.
         let begun_within_us = profile.duration_us / 4 * 3;
-        let drawn = scenario.workload(&mut stream, profile.customers, profile.operations, begun_within_us)?;
+        let customers = profile.customers_of(scenario);
+        let drawn = scenario.workload(&mut stream, customers, profile.operations, begun_within_us)?;
         let plan = Self {
             version: VERSION,
             seed,
             scenario: scenario.name().to_owned(),
             profile: profile.name.clone(),
-            settings: Settings::draw(&mut Stream::new(seed, "settings"), profile),
+            settings: Settings { customers, ..Settings::draw(&mut Stream::new(seed, "settings"), profile) },
             details: PlanDetails { actions: drawn.actions, ..PlanDetails::default() },
             mask: BTreeMap::new(),
             operations: drawn.operations,

@@ -5,9 +5,10 @@
 
 use std::collections::BTreeMap;
 
+use dacapo_properties::Scenario;
 use serde::{Deserialize, Serialize};
 
-use crate::plans::fault::Family;
+use crate::plans::{fault::Family, plan::rest::has_bus};
 
 /// How many faults of a family a plan holds when the family is on.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -49,6 +50,8 @@ pub struct Profile {
     pub description: String,
     /// How many customers there are.
     pub customers: u32,
+    /// Whether a run with many requests of actions has more customers than that.
+    pub adds_customers: bool,
     /// About how many operations they do.
     pub operations: usize,
     /// How long faults may last, in microseconds of the run; operations begin in its first three quarters.
@@ -72,13 +75,27 @@ impl Default for Profile {
     }
 }
 
+/// A customer sends one request at a time. With more requests than this, it is often busy when its race is due, and its
+/// workflows are still under way when time jumps at the end of a run.
+const OPERATIONS_PER_CUSTOMER: usize = 20;
+const ADDED_CUSTOMERS_MAX: usize = 32;
+
 impl Profile {
+    /// How many customers a run of this scenario has.
+    pub(crate) fn customers_of(&self, scenario: &dyn Scenario) -> u32 {
+        if !self.adds_customers || !has_bus(scenario) || scenario.action_paths().is_empty() {
+            return self.customers;
+        }
+        self.customers.max((self.operations / OPERATIONS_PER_CUSTOMER).min(ADDED_CUSTOMERS_MAX) as u32)
+    }
+
     /// Everything that a correct system survives, each family on in half of the runs.
     pub fn swarm() -> Self {
         Self {
             name: "swarm".to_owned(),
             description: "all faults that a correct system survives; the seed selects the kinds".to_owned(),
             customers: 4,
+            adds_customers: true,
             operations: 80,
             duration_us: 12_000_000,
             tick_us: 5_000,

@@ -37,8 +37,9 @@ impl OpenEvents {
         self.0.insert((event.position, service.clone()), (Arc::clone(event), 0));
     }
 
-    pub(super) fn completed(&mut self, service: &ServiceName, position: Position) {
-        self.0.remove(&(position, service.clone()));
+    /// Returns the event, if it was open.
+    pub(super) fn completed(&mut self, service: &ServiceName, position: Position) -> Option<Arc<Event>> {
+        self.0.remove(&(position, service.clone())).map(|(event, _)| event)
     }
 
     /// Counts a conflict. `losers` are those of a single run.

@@ -39,6 +39,13 @@ pub(super) fn print(out: &dyn Printer, fates: &BTreeMap<String, Counts>, runs: u
     }
 }
 
+/// Prints the routes and handlers that ids have shared a key through, and never at the same time.
+pub(super) fn print_not_raced(out: &dyn Printer, kinds: &[String]) {
+    if !kinds.is_empty() {
+        out.print(Layout::Status("not raced"), &readable(&within(LINE_CHARS, kinds)));
+    }
+}
+
 /// The thin routes, sorted by their number of successes.
 fn thin_routes(fates: &BTreeMap<String, Counts>, runs: u64, untested: &[String]) -> Vec<String> {
     let mut thin = Vec::new();

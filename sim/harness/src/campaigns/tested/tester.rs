@@ -21,6 +21,7 @@ use dacapo_service::{Method, Route, driver::routing::find};
 use super::{
     Tested, actions,
     clients::Judges,
+    competition::Writers,
     conflicts::OpenEvents,
     exposure::ExposureFinder,
     known_types,
@@ -63,6 +64,7 @@ struct TesterState {
     exposure: ExposureFinder,
     counter: Counter,
     open_events: OpenEvents,
+    writers: Writers,
     /// Present only if there are clients.
     judges: Option<Judges>,
     /// Present only if programs have a bus.
@@ -152,6 +154,7 @@ impl Tester {
             mut parked,
             clients,
             exposure,
+            writers,
             ..
         } = std::mem::take(&mut *watched);
         if !programs.is_empty() {
@@ -161,6 +164,7 @@ impl Tester {
         tested.invariants.untested.clone_from(&exempt);
         tested.doubted_types.clone_from(&doubted_types);
         tested.exposure = Some(exposure.found);
+        tested.competition = writers.into_competition();
         tested.traffic = counter.into_traffic();
         tested.traffic.segments.clone_from(&segments);
         for (service, types) in types {
@@ -213,6 +217,9 @@ impl TesterState {
         if let Some(judges) = &self.judges {
             self.tested.clients.observe(judges, record);
         }
+        if let What::OperationAnswered { operation, .. } = &record.what {
+            self.writers.request_answered(*operation);
+        }
         match &record.what {
             What::FrameSent { frame: Frame::ToBus(frame), connection } => {
                 let is_program = self.programs.contains(&record.node);
@@ -237,14 +244,17 @@ impl TesterState {
             What::FrameReceived { frame: Frame::FromBus(frame), connection } => {
                 self.on_bus_frame(record, *connection, frame);
             }
-            What::OperationSent { operation, attempt: 1, service, method, path, .. } => {
+            What::OperationSent { operation, attempt: 1, service, method, path, body } => {
                 let path = path.split_once('?').map_or(path.as_str(), |(path, _)| path);
                 let is_final_read = *operation >= INSPECTIONS_FROM;
                 if is_final_read {
                     self.tested.inspected = Some(true);
                 }
                 let route = self.route(service, method, path);
-                self.counter.set_route(*operation, service, method, route, path);
+                let label = self.counter.set_route(*operation, service, method, route, path);
+                if !is_safe(method) && !is_exempt(&self.exempt, path) {
+                    self.writers.request_sent(*operation, label.split_once(' ').map_or(label, |it| it.1), path, body);
+                }
                 if !self.tested.changed && !is_final_read {
                     let changes = !is_safe(method) && !is_exempt(&self.exempt, path);
                     self.open.insert(*operation, (format!("{method} {path}"), changes));
@@ -271,6 +281,7 @@ impl TesterState {
             // A program has this record only if it reports its folds.
             What::Forgotten { .. } => self.add_instance(&record.node, true),
             What::CommitDurable { commit } => {
+                self.writers.committed(commit);
                 commit.events.iter().for_each(|event| self.tested.seen_in_log.observe(event));
                 if let Some(parked) = &mut self.parked {
                     commit.events.iter().for_each(|event| parked.observe(event));
@@ -286,6 +297,7 @@ impl TesterState {
         match frame {
             FromBus::Deliver(deliver) => {
                 self.open_events.delivered(service, deliver);
+                self.writers.delivered(service, &deliver.event);
                 if let Some(types) = self.types.get_mut(service)
                     && let Some(called) = types.get_mut(&deliver.event.event_type)
                 {
@@ -293,7 +305,11 @@ impl TesterState {
                 }
             }
             FromBus::Conflict(conflict) => self.open_events.lost(service, conflict, &mut self.tested.losers),
-            FromBus::Completed(completed) => self.open_events.completed(service, completed.position),
+            FromBus::Completed(completed) => {
+                if let Some(event) = self.open_events.completed(service, completed.position) {
+                    self.writers.completed(service, &event);
+                }
+            }
             _ => {}
         }
     }

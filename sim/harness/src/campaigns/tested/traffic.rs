@@ -233,10 +233,6 @@ impl Traffic {
         print_labelled(out, "responses", rows.iter().map(row));
         self.actions.print(out);
         self.waits.print(out);
-        if self.requests > 0 {
-            let requests = count(self.requests, "request", "requests");
-            out.print(Layout::Status("overlap"), &format!("{} of {requests} met another", grouped(self.overlapped)));
-        }
     }
 
     /// Prints the calls that the simulator refused. If `width` is given, they share one line.
@@ -337,7 +333,7 @@ pub(super) struct Counter {
 }
 
 impl Counter {
-    /// Records the route under which an operation is counted.
+    /// Records the route under which an operation is counted, and returns it with its service and method.
     pub(super) fn set_route(
         &mut self,
         operation: u64,
@@ -345,8 +341,8 @@ impl Counter {
         method: &str,
         route: Option<&str>,
         path: &str,
-    ) {
-        self.routes.insert(operation, row_label(service, method, route, path));
+    ) -> &str {
+        self.routes.entry(operation).insert_entry(row_label(service, method, route, path)).into_mut()
     }
 
     pub(super) fn observe(&mut self, record: &Record) {
@@ -503,7 +499,7 @@ mod tests {
         assert_eq!(
             plain.text(),
             "responses  shop PUT /users/*/cart  201: 4\n           shop PUT /v1/items/*    201: 2\n           \
-             shop PUT /login         201: 1\noverlap    4 of 7 requests met another"
+             shop PUT /login         201: 1"
         );
     }
 

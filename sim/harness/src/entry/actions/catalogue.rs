@@ -3,9 +3,13 @@
 //! A placeholder such as `{order}` or `{order2}` is the *name* of an id from the *pool* `order`. An action that creates
 //! ids of a pool is a *maker* of it. It either sends the new id, or learns it from the field that its `id` names.
 
-use std::{cmp::Reverse, collections::BTreeSet, ops::RangeInclusive};
+use std::{
+    cmp::Reverse,
+    collections::{BTreeMap, BTreeSet},
+    ops::RangeInclusive,
+};
 
-use dacapo_core::ServiceName;
+use dacapo_core::{ServiceName, details::is_safe};
 use dacapo_properties::scenario::Draw;
 use serde_json::Value;
 
@@ -26,6 +30,10 @@ pub(super) struct Catalogue<'a> {
     bodies: Bodies<'a>,
     /// For each action, the names of the ids in one sample request.
     pub(super) samples: Vec<Vec<String>>,
+    /// The indices of each story's actions.
+    pub(super) stories: Vec<Vec<usize>>,
+    /// The indices of the actions that make ids of each pool.
+    makers: BTreeMap<&'a str, Vec<usize>>,
 }
 
 /// A request's body before ids are filled in, and the names of all ids that the request needs.
@@ -43,7 +51,17 @@ impl<'a> Catalogue<'a> {
         for (name, pool) in &actions.pools {
             check_pool(name, pool)?;
         }
-        let mut catalogue = Self { actions, bodies, samples: Vec::new() };
+        let mut makers = BTreeMap::<_, Vec<_>>::new();
+        for (index, action) in actions.list.iter().enumerate() {
+            if let Some(pool) = &action.makes {
+                makers.entry(pool.as_str()).or_default().push(index);
+            }
+        }
+        let mut stories = Vec::new();
+        for (number, story) in (1..).zip(&actions.stories) {
+            stories.push(resolve_story(&actions.list, story).map_err(|why| format!("story {number} {why}"))?);
+        }
+        let mut catalogue = Self { actions, bodies, samples: Vec::new(), stories, makers };
         for (index, action) in actions.list.iter().enumerate() {
             let names = catalogue.draft(index, draw, &[])?.names;
             catalogue.check_action(index, &names).map_err(|why| format!("{action}: {why}"))?;
@@ -86,9 +104,37 @@ impl<'a> Catalogue<'a> {
     }
 
     /// Returns the indices of the actions that make ids of a pool.
-    pub(super) fn makers(&self, pool: &str) -> Vec<usize> {
-        let list = &self.actions.list;
-        (0..list.len()).filter(|index| list[*index].makes.as_deref() == Some(pool)).collect()
+    pub(super) fn makers(&self, pool: &str) -> &[usize] {
+        self.makers.get(pool).map_or(&[], Vec::as_slice)
+    }
+
+    /// The pools whose ids actions make.
+    pub(super) fn made_pools(&self) -> impl Iterator<Item = &'a str> {
+        self.makers.keys().copied()
+    }
+
+    /// Whether the ids of a pool serve only to make one other id, as a quote does for an order. Reads do not count.
+    pub(super) fn only_leads_on(&self, pool: &str) -> bool {
+        let users = self.writes().filter(|index| self.count_of(pool, &self.samples[*index]) > 0);
+        let mut made: BTreeSet<Option<&str>> = users.map(|index| self.actions.list[index].makes.as_deref()).collect();
+        made.remove(&Some(pool));
+        made.len() == 1 && !made.contains(&None)
+    }
+
+    /// Whether different ids can ask for one shared id by the action at `index`. The action before it may have chosen that id.
+    pub(super) fn can_be_contested(&self, index: usize) -> bool {
+        let action = &self.actions.list[index];
+        let has_several_ids = |index: usize| {
+            let unsent = self.actions.list[index].makes.iter().filter(|made| !self.samples[index].contains(made));
+            self.samples[index].len() + unsent.count() > 1
+        };
+        let follows_choice = |earlier: usize| self.actions.list[earlier].makes.is_none() && has_several_ids(earlier);
+        !is_safe(&action.method) && (has_several_ids(index) || self.predecessor(action).is_some_and(follows_choice))
+    }
+
+    /// The indices of the actions that may change something.
+    pub(super) fn writes(&self) -> impl Iterator<Item = usize> {
+        (0..self.actions.list.len()).filter(|index| !is_safe(&self.actions.list[*index].method))
     }
 
     /// Returns the index of the action that `action` comes after.
@@ -173,6 +219,25 @@ impl Pool {
             Self::Shared(ids) => ids.len(),
         }
     }
+}
+
+/// Finds the actions that a story names. The error continues a sentence about the story.
+fn resolve_story(list: &[Definition], story: &[String]) -> Result<Vec<usize>, String> {
+    if story.is_empty() {
+        return Err("has no action; list their names in order".to_owned());
+    }
+    let mut indices = Vec::new();
+    for item in story {
+        let is_named = |action: &Definition| {
+            action.name.as_ref() == Some(item) || item.split_once(' ') == Some((&action.method, &action.path))
+        };
+        match Vec::from_iter((0..list.len()).filter(|index| is_named(&list[*index])))[..] {
+            [index] => indices.push(index),
+            [] => return Err(format!("has {item:?}, but no action has that `name`, or that method and path")),
+            _ => return Err(format!("has {item:?}, which fits several actions; give one a `name` of its own")),
+        }
+    }
+    Ok(indices)
 }
 
 fn awaited_names(action: &Definition) -> Vec<String> {

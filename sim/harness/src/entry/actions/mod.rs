@@ -38,6 +38,8 @@ pub struct Actions {
     pub(crate) service: Option<String>,
     pub(crate) pools: BTreeMap<String, Pool>,
     pub(crate) list: Vec<Definition>,
+    /// Each story names its actions in order.
+    pub(crate) stories: Vec<Vec<String>>,
 }
 
 /// The ids of one name.
@@ -86,7 +88,7 @@ impl Actions {
     /// Creates a list of actions. They are sent to `service`, unless they name another.
     pub fn of(service: &str, actions: impl IntoIterator<Item = Action>) -> Self {
         let list = actions.into_iter().map(|action| action.0).collect();
-        Self { service: Some(service.to_owned()), pools: BTreeMap::new(), list }
+        Self { service: Some(service.to_owned()), pools: BTreeMap::new(), list, stories: Vec::new() }
     }
 
     /// Gives each sequence up to `count` ids of this name, such as `user1` and `user2`. With 1 to 3, requests often meet.
@@ -98,6 +100,15 @@ impl Actions {
     /// The ids of this name are these texts or numbers. All sequences share them.
     pub fn ids_among(mut self, name: &str, ids: impl IntoIterator<Item = impl Into<Value>>) -> Self {
         self.pools.insert(name.to_owned(), Pool::Shared(ids.into_iter().map(Into::into).collect()));
+        self
+    }
+
+    /// Adds a journey that seeds follow on the same ids, with races, repeats and timers of their own.
+    ///
+    /// Each item is the [name](Action::name) of an action, or its method and path, such as `"POST /orders/{order}/pay"`.
+    /// What an action needs is sent before it, so a story can leave that out.
+    pub fn story(mut self, actions: impl IntoIterator<Item = impl Into<String>>) -> Self {
+        self.stories.push(actions.into_iter().map(Into::into).collect());
         self
     }
 
@@ -200,7 +211,7 @@ impl Action {
         Self(Definition { id_field: Some(field.to_owned()), ..self.0 })
     }
 
-    /// Names the action, so that others can come [after](Self::after) it.
+    /// Names the action, so that others can come [after](Self::after) it, and [stories](Actions::story) can have it.
     pub fn name(self, name: &str) -> Self {
         Self(Definition { name: Some(name.to_owned()), ..self.0 })
     }

@@ -2,8 +2,10 @@
 //!
 //! * A run has several sequences side by side. Each has ids of its own, except those that the list spells out.
 //! * Each sequence draws its own rates: it leaves some actions out, favours others, and is more or less orderly and hurried.
-//! * It grows by one of the [`moves`], and may then get [`rivals`].
+//! * It grows by one of the [`moves`], follows one of the [`stories`], or is one of the [`contests`]. It may then get [`rivals`].
 //! * What a request needs is added before it. It is sent only if that has succeeded.
+//! * A making may use up an id, as an order does a quote. The list does not say so, and a refused making loses all that follows.
+//!   So each sequence takes some pools for *single-use*: it makes a new id of those for each making that needs one.
 //! * A race is a request of another customer at about the same time.
 //! * Some sequences let timers of their ids fire before they go on.
 //! * Requests that wait for an event keep their delays, so that an outage does not turn them all into one race.
@@ -11,8 +13,10 @@
 //! A placeholder such as `{order}` or `{order2}` is the *name* of an id from the *pool* `order`. An action that creates ids
 //! of a pool is a *maker* of it. Actions, ids and steps are referred to by their indices.
 
+mod contests;
 mod moves;
 mod rivals;
+mod stories;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -26,6 +30,7 @@ use dacapo_properties::{
 };
 use serde_json::Value;
 
+use self::stories::{StoryProgress, StoryTurns};
 use super::{
     Definition, Pool,
     catalogue::{Catalogue, Draft},
@@ -49,11 +54,19 @@ const NEW_ID: u64 = 85;
 /// The chance, in percent, that a maker which takes no new id is left out, and does not try an old one.
 const LEFT_OUT_WITHOUT_NEW_ID: u64 = 50;
 
+/// The chances, in percent, that a sequence takes a pool for single-use: if its ids only lead on to another id, and otherwise.
+const SINGLE_USE_IF_LEADING_ON: u64 = 90;
+const SINGLE_USE: u64 = 15;
+
 /// A sequence has this many tries for each request, because an action may find no ids.
 const TRIES: usize = 6;
 
 /// A sequence lets at most this many timers fire.
 const TIMERS_MAX: usize = 3;
+
+/// A sequence that takes more than half of the time ends by this share of it. Time jumps at the end of a run, which would
+/// otherwise cut off the last steps of every long workflow.
+const LONG_ONES_END_AT_PERCENT: u64 = 75;
 
 /// Pauses after a timer are divided by this, since a run has limited time to go from timer to timer.
 const HASTE_AFTER_TIMERS: u64 = 4;
@@ -70,6 +83,7 @@ pub(super) fn draw_all(
 ) -> Result<DrawnWorkload, String> {
     let (mut drawn, mut counters) = (DrawnWorkload::default(), BTreeMap::new());
     let DrawnWorkload { operations, actions, .. } = &mut drawn;
+    let mut stories = StoryTurns::draw(catalogue.stories.len(), draw);
     for _ in 0..shape.operations * TRIES {
         if operations.len() >= shape.operations {
             break;
@@ -78,19 +92,28 @@ pub(super) fn draw_all(
             catalogue,
             shape,
             first_id: first_id + operations.len() as u64,
-            rates: DrawRates::draw(&catalogue.actions.list, draw),
+            rates: DrawRates::draw(catalogue, draw),
             moment: Moment { customer: shape.customer(draw), ..Moment::default() },
             draw,
             counters: &mut counters,
             limits: BTreeMap::new(),
             ids: Vec::new(),
             recent_ids: Bindings::new(),
+            hidden: BTreeSet::new(),
             preparing: BTreeSet::new(),
+            story: None,
             echoes: Echoes::default(),
             steps: Vec::new(),
         };
         sequence.fill_pools();
-        sequence.grow(shape.operations - operations.len())?;
+        let room = shape.operations - operations.len();
+        if let Some(story) = stories.next(operations.len()) {
+            sequence.tell(&catalogue.stories[story])?;
+            stories.count(sequence.steps.len());
+        } else {
+            sequence.grow(room)?;
+        }
+        sequence.cut_to(room);
         // Actions are numbered from 1 here.
         actions.extend(sequence.steps.iter().map(|step| u16::try_from(step.action + 1).unwrap_or(0)));
         operations.extend(sequence.into_operations());
@@ -109,12 +132,21 @@ struct DrawRates {
     hurried: u64,
     /// The chance that it lets a timer fire first.
     patient: u64,
+    /// Its pauses are divided by this.
+    haste: u64,
+    single_use_pools: BTreeSet<String>,
 }
 
 impl DrawRates {
-    fn draw(list: &[Definition], draw: &mut dyn Draw) -> Self {
+    fn draw(catalogue: &Catalogue<'_>, draw: &mut dyn Draw) -> Self {
+        let mut single_use_pools = BTreeSet::new();
+        for pool in catalogue.made_pools() {
+            if draw.chance(if catalogue.only_leads_on(pool) { SINGLE_USE_IF_LEADING_ON } else { SINGLE_USE }) {
+                single_use_pools.insert(pool.to_owned());
+            }
+        }
         let mut weights = Vec::new();
-        for (index, action) in list.iter().enumerate() {
+        for (index, action) in catalogue.actions.list.iter().enumerate() {
             // A factor of 0 leaves an action out. That never happens to the first action, or to a maker.
             let least_factor = u64::from(index == 0 || action.makes.is_some());
             weights.push(action.weight_in_percent() * draw.pick(&[least_factor, 1, 1, 1, 3]));
@@ -125,19 +157,26 @@ impl DrawRates {
             sticky: *draw.pick(&[30, 70, 90]),
             hurried: *draw.pick(&[10, 40, 80]),
             patient: *draw.pick(&[0, 0, 0, 20]),
+            haste: 1,
+            single_use_pools,
         }
     }
 
     /// Draws the index of an action by the weights.
     fn any_action(&self, draw: &mut dyn Draw) -> usize {
-        let mut left = draw.below(self.weights.iter().sum());
-        let mut index = 0;
-        while left >= self.weights[index] {
-            left -= self.weights[index];
-            index += 1;
-        }
-        index
+        weighted_index(&self.weights, draw)
     }
+}
+
+/// Draws an index, each as often as its weight says. At least one weight must be above 0.
+fn weighted_index(weights: &[u64], draw: &mut dyn Draw) -> usize {
+    let mut left = draw.below(weights.iter().sum());
+    let mut index = 0;
+    while left >= weights[index] {
+        left -= weights[index];
+        index += 1;
+    }
+    index
 }
 
 struct Id {
@@ -169,6 +208,8 @@ struct Step {
     bindings: Bindings,
     /// The steps that must succeed first.
     after: BTreeSet<usize>,
+    /// Further such steps, which only set its time.
+    also_after: BTreeSet<usize>,
     moment: Moment,
 }
 
@@ -185,6 +226,10 @@ struct Sequence<'a> {
     ids: Vec<Id>,
     /// The ids that were used last.
     recent_ids: Bindings,
+    /// The ids that the next requests must not use, so that they get others.
+    hidden: BTreeSet<usize>,
+    /// Present while the requests must keep their order.
+    story: Option<StoryProgress>,
     /// The actions whose needs are being added. None of them can be among those needs.
     preparing: BTreeSet<usize>,
     echoes: Echoes,
@@ -254,11 +299,8 @@ impl Sequence<'_> {
             }
         }
         let draft = self.draft(index)?;
-        for name in &draft.names {
-            let is_new_id = new_id_pool == Some(name);
-            if !is_new_id && !self.bind(name, &mut bindings)? {
-                return Ok(());
-            }
+        if !self.bind_all(&draft.names, new_id_pool, &mut bindings)? {
+            return Ok(());
         }
         after.extend(bindings.values().filter_map(|id| self.ids[*id].made_by));
         if let Some(pool) = new_id_pool {
@@ -266,8 +308,39 @@ impl Sequence<'_> {
             bindings.insert(pool.clone(), id);
         }
         let moment = self.next_moment(index, &after);
-        self.add_step(index, draft, bindings, after, moment);
+        let waiting = self.story.as_mut().and_then(|story| story.add(self.steps.len(), action));
+        self.add_step(index, draft, bindings, after, moment).also_after.extend(waiting);
         Ok(())
+    }
+
+    /// Binds all names of a request, but that of the id which it makes. Returns whether ids were found.
+    fn bind_all(&mut self, names: &[String], made: Option<&String>, bindings: &mut Bindings) -> Result<bool, String> {
+        let hidden_before = self.hidden.clone();
+        if let Some(pool) = made {
+            let owners = self.ids.iter().filter(|id| id.pool == *pool).flat_map(|id| id.made_with.values());
+            let used_up: Vec<usize> = owners.copied().filter(|owner| self.is_single_use(*owner)).collect();
+            self.hidden.extend(used_up);
+        }
+        let mut are_found = true;
+        for name in names.iter().filter(|name| Some(*name) != made) {
+            are_found = are_found && self.bind(name, bindings)?;
+        }
+        self.hidden = hidden_before;
+        Ok(are_found)
+    }
+
+    /// Whether a making uses an id up, and another can take its place.
+    fn is_single_use(&self, id: usize) -> bool {
+        let pool = &self.ids[id].pool;
+        self.rates.single_use_pools.contains(pool) && !self.is_full(pool)
+    }
+
+    /// Drops the requests for which the run has no room.
+    fn cut_to(&mut self, room: usize) {
+        self.steps.truncate(room);
+        for step in &mut self.steps {
+            step.also_after.retain(|other| *other < room);
+        }
     }
 
     fn draft(&mut self, index: usize) -> Result<Draft, String> {
@@ -284,14 +357,21 @@ impl Sequence<'_> {
 
     /// Chooses an earlier request of an action. It adds one if there is none.
     fn choose_step(&mut self, action: usize) -> Result<Option<usize>, String> {
-        if self.steps.iter().all(|step| step.action != action) {
+        if self.usable_steps(action).is_empty() {
             self.perform(action, true)?;
         }
-        let mut earlier: Vec<usize> = (0..self.steps.len()).filter(|it| self.steps[*it].action == action).collect();
+        let mut earlier = self.usable_steps(action);
         // A repeat is often refused, and nothing after it would be sent.
         let mut seen = BTreeSet::new();
         earlier.retain(|step| seen.insert(&self.steps[*step].bindings));
         Ok(self.choose(&earlier, earlier.last().copied()))
+    }
+
+    /// The requests of an action that are about no hidden id.
+    fn usable_steps(&self, action: usize) -> Vec<usize> {
+        let is_usable =
+            |step: &Step| step.action == action && !step.bindings.values().any(|id| self.hidden.contains(id));
+        (0..self.steps.len()).filter(|index| is_usable(&self.steps[*index])).collect()
     }
 
     /// Binds `name` to an id, together with the ids that it was made with. Returns whether an id was found.
@@ -300,7 +380,7 @@ impl Sequence<'_> {
             return Ok(true);
         }
         let pool = self.catalogue.pool_of(name);
-        let mut makers = self.catalogue.makers(pool);
+        let mut makers = self.catalogue.makers(pool).to_vec();
         makers.retain(|maker| !self.preparing.contains(maker));
         // If there is no id yet, a maker is asked for one.
         if self.candidates(name, bindings).is_empty() && !makers.is_empty() && !self.is_full(pool) {
@@ -327,7 +407,7 @@ impl Sequence<'_> {
             let agrees = id.made_with.iter().all(|(other, its)| bindings.get(other).is_none_or(|bound| bound == its));
             // A further id such as `{order2}` need not agree.
             let is_further_id = name != pool;
-            if !is_taken && (agrees || is_further_id) {
+            if !is_taken && !self.hidden.contains(&index) && (agrees || is_further_id) {
                 candidates.push(index);
             }
         }
@@ -364,7 +444,14 @@ impl Sequence<'_> {
         self.first_id + step as u64
     }
 
-    fn add_step(&mut self, index: usize, draft: Draft, bindings: Bindings, after: BTreeSet<usize>, moment: Moment) {
+    fn add_step(
+        &mut self,
+        index: usize,
+        draft: Draft,
+        bindings: Bindings,
+        after: BTreeSet<usize>,
+        moment: Moment,
+    ) -> &mut Step {
         let action = &self.catalogue.actions.list[index];
         let mut values =
             Values(bindings.iter().map(|(name, id)| (name.clone(), self.ids[*id].value.clone())).collect());
@@ -380,27 +467,40 @@ impl Sequence<'_> {
         }
         let event = action.after_event.as_ref().map(|event| event.filled(|text| values.fill_text(text)));
         self.recent_ids.extend(bindings.clone());
-        self.steps.push(Step { action: index, draft, operation, event, bindings, after, moment });
+        let also_after = BTreeSet::new();
+        self.steps.push_mut(Step { action: index, draft, operation, event, bindings, after, also_after, moment })
     }
 
     /// Advances the sequence's moment by a pause or the gap of a race, and perhaps past a timer. Returns that of the request.
     fn next_moment(&mut self, action: usize, after: &BTreeSet<usize>) -> Moment {
-        let Self { draw, moment, rates, steps, .. } = self;
-        if !draw.chance(rates.hurried) {
-            let longest_us = *draw.pick(&PAUSES_US);
-            moment.at_us += draw.below(longest_us);
-        } else if draw.chance(RACE_IF_HURRIED) {
-            let longest_us = *draw.pick(&RACE_GAPS_US);
-            moment.at_us += draw.below(longest_us + 1);
-            moment.customer = (moment.customer + 1) % self.shape.customers;
+        if !self.draw.chance(self.rates.hurried) {
+            let longest_us = *self.draw.pick(&PAUSES_US);
+            self.moment.at_us += self.draw.below(longest_us) / self.rates.haste;
+        } else if self.draw.chance(RACE_IF_HURRIED) {
+            self.moment = self.racing(self.moment);
         }
-        if !steps.is_empty() && moment.timers < TIMERS_MAX && draw.chance(rates.patient) {
-            moment.timers += 1;
-            // The request races with the timer's handler, or comes after it.
-            moment.last_timer_us = moment.at_us;
-            moment.at_us += draw.pick(&[0, 1_000_000]);
+        if !self.steps.is_empty() && self.moment.timers < TIMERS_MAX && self.draw.chance(self.rates.patient) {
+            self.let_timer_fire();
         }
         self.with_required_customer(self.moment, action, after)
+    }
+
+    /// Returns a moment at which another customer races with this one.
+    fn racing(&mut self, moment: Moment) -> Moment {
+        let customer = (moment.customer + 1) % self.shape.customers;
+        Moment { customer, at_us: moment.at_us + self.race_gap_us(), ..moment }
+    }
+
+    fn race_gap_us(&mut self) -> u64 {
+        let longest_us = *self.draw.pick(&RACE_GAPS_US);
+        self.draw.below(longest_us + 1)
+    }
+
+    /// Makes the next requests wait until a further timer has fired. They race with its handler, or come after it.
+    fn let_timer_fire(&mut self) {
+        self.moment.timers += 1;
+        self.moment.last_timer_us = self.moment.at_us;
+        self.moment.at_us += self.draw.pick(&[0, 1_000_000]);
     }
 
     /// With `same_customer`, a request is sent by the customer of the latest step that it comes after.
@@ -415,8 +515,11 @@ impl Sequence<'_> {
 
     /// Places the sequence in the run. One that is too long is sped up.
     fn into_operations(self) -> Vec<Operation> {
-        let lasting_us = self.shape.lasting.as_micros() as u64;
+        let mut lasting_us = self.shape.lasting.as_micros() as u64;
         let length_us = self.steps.iter().map(|step| step.moment.at_us).max().unwrap_or(0);
+        if length_us > lasting_us / 2 {
+            lasting_us = lasting_us / 100 * LONG_ONES_END_AT_PERCENT;
+        }
         let start_us = self.draw.below(lasting_us.saturating_sub(length_us) + 1);
         let scaled = |us: u64| if length_us > lasting_us { us * lasting_us / length_us } else { us };
         let mut operations = Vec::new();
@@ -424,7 +527,9 @@ impl Sequence<'_> {
             let Moment { customer, at_us, timers, last_timer_us } = step.moment;
             let at = Duration::from_micros(start_us + scaled(at_us));
             let mut operation = step.operation.clone().numbered(self.operation_id(index)).by(customer).at(at);
-            operation.after = step.after.iter().map(|earlier| self.operation_id(*earlier)).collect();
+            // `${before.…}` refers to the last one.
+            let after = step.also_after.difference(&step.after).chain(&step.after);
+            operation.after = after.map(|earlier| self.operation_id(*earlier)).collect();
             if let Some(mut event) = step.event.clone() {
                 let since_us = step.after.last().map_or(at_us, |latest| self.steps[*latest].moment.at_us);
                 event.delay_us = event.delay_us.max(scaled(at_us.saturating_sub(since_us)));

@@ -143,6 +143,103 @@ fn most_runs_take_one_id_through_half_of_a_long_list() {
     assert!(runs(&long_shop(3)).iter().filter(is_deep).count() > 10);
 }
 
+/// A parcel uses up a quote, and takes ten steps. Its second one asks for a slot.
+fn post() -> Actions {
+    let mut list = vec![
+        Action::post("/slots/{slot}").makes("slot"),
+        Action::post("/quotes/{quote}").makes("quote"),
+        Action::post("/parcels/{parcel}").body("{quote}").makes("parcel").name("0"),
+    ];
+    for step in 1..=10 {
+        let action = Action::post(&format!("/parcels/{{parcel}}/{step}")).name(&step.to_string());
+        let action = action.after(&(step - 1).to_string());
+        list.push(if step == 2 { action.body("{slot}") } else { action });
+    }
+    list.extend((1..=25).map(|note| Action::post(&format!("/parcels/{{parcel}}/note{note}"))));
+    Actions::of("post", list).ids("slot", 2)
+}
+
+fn long_runs(actions: &Actions) -> Vec<Vec<Operation>> {
+    let shape = Shape { customers: 12, operations: 250, ..SHAPE };
+    (1..=20).map(|seed| actions.draw(&mut Stream::new(seed, "test"), shape)).collect()
+}
+
+#[test]
+fn most_parcels_get_a_quote_of_their_own_and_most_runs_take_one_to_its_last_step() {
+    let (mut parcels, mut quotes, mut deep_runs) = (0, 0, 0);
+    for run in long_runs(&post()) {
+        let makings: Vec<_> = run.iter().filter(|it| it.body.contains("quote")).collect();
+        parcels += makings.iter().map(|it| &it.path).collect::<BTreeSet<_>>().len();
+        quotes += makings.iter().map(|it| &it.body).collect::<BTreeSet<_>>().len();
+        deep_runs += usize::from(run.iter().any(|it| it.path.ends_with("/10")));
+    }
+    assert!(quotes * 4 > parcels * 3 && quotes < parcels, "{quotes} quotes for {parcels} parcels");
+    assert!(deep_runs >= 18, "{deep_runs}");
+}
+
+#[test]
+fn two_parcels_ask_for_one_slot_at_the_same_moment_when_both_are_ready() {
+    let has_contest = |run: &&Vec<Operation>| {
+        let bookings: Vec<_> = run.iter().filter(|it| it.body.contains("slot")).collect();
+        let needs = |it: &Operation| it.after.iter().copied().collect::<BTreeSet<_>>();
+        let compete = |one: &Operation, other: &Operation| {
+            let is_together = one.at_us.abs_diff(other.at_us) <= 30_000 && needs(one) == needs(other);
+            is_together && one.body == other.body && one.path != other.path && one.customer != other.customer
+        };
+        bookings.iter().any(|one| bookings.iter().any(|other| compete(one, other)))
+    };
+    let contests = long_runs(&post()).iter().filter(has_contest).count();
+    assert!(contests >= 12, "{contests}");
+}
+
+#[test]
+fn every_run_follows_a_story_in_order_on_one_id_and_adds_what_it_needs() {
+    let notes = ["note9", "note3", "note7", "note3"];
+    let story = notes.map(|note| format!("POST /parcels/{{parcel}}/{note}"));
+    for run in long_runs(&post().story(["2".to_owned()].into_iter().chain(story))) {
+        let is_story = |requests: &[Operation]| {
+            let parcel = requests[0].path.strip_suffix("/2").unwrap_or("none");
+            let is_in_order = requests.is_sorted_by_key(|it| it.at_us);
+            let is_next = |(it, note): (&Operation, &str)| {
+                it.path == format!("{parcel}/{note}") && it.customer == requests[0].customer
+            };
+            is_in_order && requests[1..].iter().zip(notes).all(is_next)
+        };
+        assert!(run.windows(5).any(is_story));
+    }
+}
+
+#[test]
+fn the_rest_of_a_story_waits_for_a_request_that_waits_for_an_event() {
+    let list = [
+        Action::post("/{order}").makes("order"),
+        Action::post("/{order}/pay").name("pay").after_event(AwaitedEvent::of("Approved")),
+        Action::post("/{order}/ship").body("${before.id}").name("ship"),
+    ];
+    let mut waiting = 0;
+    for run in runs(&Actions::of("shop", list).story(["pay", "ship"])) {
+        for ship in run.iter().filter(|it| it.path.ends_with("/ship")) {
+            assert_eq!(latest_before(&run, ship).path.matches('/').count(), 1, "`before` stays the making");
+            waiting += usize::from(run[ship.after[0] as usize - 1].path.ends_with("/pay"));
+        }
+    }
+    assert!(waiting >= 60, "{waiting}");
+}
+
+#[test]
+fn no_request_waits_for_itself_or_for_one_that_is_not_planned() {
+    let told = post().story(["0", "2", "0", "2", "5"]).story(["POST /slots/{slot}", "2", "2"]);
+    for run in [post(), told, long_shop(3).story(["buy", "buy"])].iter().flat_map(long_runs) {
+        let mut done = BTreeSet::new();
+        while let Some(next) =
+            run.iter().find(|it| !done.contains(&it.id) && it.after.iter().all(|id| done.contains(id)))
+        {
+            done.insert(next.id);
+        }
+        assert_eq!(done.len(), run.len());
+    }
+}
+
 #[test]
 fn an_amount_often_equals_an_earlier_one_and_stays_in_its_range() {
     let list = [
@@ -181,6 +278,9 @@ fn a_mistake_in_the_list_is_named() {
         (of(plain()).ids("n", 2), "cannot be the name"),
         (of(Action::post("/{a}/{a2}")).ids("a", 1), "2 different ids of a"),
         (Actions::of("shop", [plain().name("a"), plain().name("a")]), "same name"),
+        (of(plain()).story(["pay"]), "story 1 has \"pay\", but no action"),
+        (of(plain()).story([""; 0]), "story 1 has no action"),
+        (Actions::of("shop", [plain(), plain()]).story(["POST /"]), "fits several actions"),
     ] {
         let mistake = actions.draw_with(&mut Stream::new(1, "test"), SHAPE, 1, &|_, _, _| Ok(Value::Null)).unwrap_err();
         assert!(mistake.contains(words), "{mistake}");

@@ -42,7 +42,8 @@ pub(super) fn draw(
 }
 
 pub(super) fn read(declared: &DeclaredActions, services: &[&ServiceName]) -> Result<Actions, String> {
-    let mut actions = Actions { service: declared.service.clone(), pools: [].into(), list: Vec::new() };
+    let (service, stories) = (declared.service.clone(), declared.stories.clone());
+    let mut actions = Actions { service, pools: [].into(), list: Vec::new(), stories };
     for (name, pool) in &declared.ids {
         let wrong = |_| format!("the ids of {name} are {pool}; give their number, or list at least one");
         actions.pools.insert(name.clone(), Pool::deserialize(pool).map_err(wrong)?);

@@ -82,9 +82,9 @@ macro_rules! simulation_methods {
             self
         }
 
-        /// The number of customers; the default is 4.
+        /// The number of customers. The default is 4, and more for many requests of actions.
         pub fn customers(mut self, customers: u32) -> Self {
-            self.definition.profile.customers = customers;
+            (self.definition.profile.customers, self.definition.profile.adds_customers) = (customers, false);
             self
         }
 

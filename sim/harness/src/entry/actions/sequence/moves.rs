@@ -3,6 +3,7 @@
 //! * A **walk** takes an exact repeat, the same action again, the next one of the list, or any.
 //! * A **focus** takes a few actions and what they need, and then those few again and again.
 //! * A **tour** takes most of the list in its order, on the same ids. It postpones a few actions, and goes back for some.
+//! * A [**journey**](super::stories) takes one long chain of actions to its end, and a [**contest**](super::contests) lets ids compete.
 //! * A walk seldom gets to the end of a long list. So the longer the list, the fewer sequences are walks.
 
 use std::collections::BTreeSet;
@@ -13,6 +14,9 @@ use super::{Sequence, TRIES};
 
 /// With this many actions in the list, half of the sequences are walks.
 const EVEN_AT_ACTIONS: u64 = 6;
+
+/// With less room than this, the last requests of a contest or a journey would mostly be cut off.
+const ROOM_FOR_CHAINS: usize = 10;
 
 const WALK_LENGTHS: [usize; 7] = [3, 6, 6, 12, 12, 20, 40];
 
@@ -28,7 +32,11 @@ const STRETCH_MAX: u64 = 3;
 const EXACT_REPEAT: u64 = 7;
 /// That a walk takes its last action again.
 const SAME_ACTION: u64 = 15;
-/// That a sequence which is no walk is a tour, and not a focus.
+/// That a sequence which is no walk is a contest, if the list allows one.
+const CONTEST: u64 = 35;
+/// That one which is neither is a journey, if the list has a long chain.
+const JOURNEY: u64 = 40;
+/// That any other sequence is a tour, and not a focus.
 const TOUR: u64 = 65;
 /// That a tour includes an action. Each tour draws one of these.
 const TOUR_SHARES: [u64; 2] = [60, 85];
@@ -44,10 +52,21 @@ const HURRIED_IF_RELAXED: u64 = 5;
 impl Sequence<'_> {
     /// Adds all requests of the sequence. `room` is roughly how many more the run can take.
     pub(super) fn grow(&mut self, room: usize) -> Result<(), String> {
+        let is_walk = self.draw.below(EVEN_AT_ACTIONS + self.action_count() as u64) < EVEN_AT_ACTIONS;
+        if !is_walk && room >= ROOM_FOR_CHAINS {
+            if self.draw.chance(CONTEST)
+                && let Some(action) = self.contested_action()
+            {
+                return self.contest(&[], action);
+            }
+            if self.draw.chance(JOURNEY)
+                && let Some(journey) = self.journey()
+            {
+                return self.tell(&journey);
+            }
+        }
         // A tour that is always cut short would never reach the last actions.
-        let is_cramped = room < self.action_count();
-        let is_walk = is_cramped || self.draw.below(EVEN_AT_ACTIONS + self.action_count() as u64) < EVEN_AT_ACTIONS;
-        if is_walk {
+        if is_walk || room < self.action_count() {
             let length = *self.draw.pick(&WALK_LENGTHS);
             return self.walk(length.min(room));
         }
@@ -56,9 +75,7 @@ impl Sequence<'_> {
         } else {
             self.focus()?;
         }
-        self.add_rivals()?;
-        self.steps.truncate(room);
-        Ok(())
+        self.add_rivals()
     }
 
     fn action_count(&self) -> usize {
@@ -200,7 +217,7 @@ impl Sequence<'_> {
     }
 
     /// Adds an action to the chosen ones, with its predecessor and a maker of each of its ids.
-    fn collect_needs(&mut self, index: usize, chosen: &mut BTreeSet<usize>) {
+    pub(super) fn collect_needs(&mut self, index: usize, chosen: &mut BTreeSet<usize>) {
         if !chosen.insert(index) {
             return;
         }
@@ -211,7 +228,7 @@ impl Sequence<'_> {
         for name in &catalogue.samples[index] {
             let makers = catalogue.makers(catalogue.pool_of(name));
             if !makers.is_empty() && !makers.iter().any(|maker| chosen.contains(maker)) {
-                let maker = *self.draw.pick(&makers);
+                let maker = *self.draw.pick(makers);
                 self.collect_needs(maker, chosen);
             }
         }

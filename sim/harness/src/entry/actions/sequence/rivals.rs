@@ -1,8 +1,8 @@
 //! Rivals make two workflows meet, such as two orders of one product.
 //!
 //! * The requests about one id, the *leader*, are sent again about another id of its pool, by other customers.
-//! * What was made for the leader is made anew. Its *owners*, the ids that it was made with, may change. All other ids stay,
-//!   and are shared.
+//! * What was made for the leader is made anew. Its *owners*, the ids that it was made with, may change, and those of
+//!   single use are made anew too. All other ids stay, and are shared.
 //! * Its bodies are drawn anew, since they may have values that are meant to be unique.
 //! * A rival races with the leader step by step, or follows it at a distance.
 //! * It keeps all rules of the list. A request that would break one is left out, with those that need it.
@@ -46,8 +46,11 @@ impl Sequence<'_> {
             let longest_us = *self.draw.pick(gaps_us);
             let lag_us = self.draw.below(longest_us + 1);
             let mut rival = Rival { leader, ids: self.substitutes(leader), steps: BTreeMap::new(), lag_us, number };
+            let mut renewed: Vec<usize> = self.ids[leader].made_with.values().copied().collect();
+            renewed.retain(|owner| self.is_single_use(*owner) && self.ids[*owner].made_by.is_some());
+            renewed.push(leader);
             for index in 0..originals {
-                if self.steps[index].is_about(leader) {
+                if renewed.iter().any(|id| self.steps[index].is_about(*id)) {
                     self.copy_step(index, &mut rival)?;
                 }
             }
@@ -70,7 +73,7 @@ impl Sequence<'_> {
     }
 
     /// The ids that a step makes or sends, the youngest first.
-    fn own_ids(&self, index: usize) -> Vec<usize> {
+    pub(super) fn own_ids(&self, index: usize) -> Vec<usize> {
         let (step, made) = (&self.steps[index], self.id_made_by(index));
         let sent = step.draft.names.iter().map(|name| step.bindings[name]);
         made.into_iter().chain(sent.filter(|id| Some(*id) != made)).collect()
@@ -103,7 +106,7 @@ impl Sequence<'_> {
 
     /// Adds the rival's copy of the step at `index`, unless that would break a rule of the list.
     fn copy_step(&mut self, index: usize, rival: &mut Rival) -> Result<(), String> {
-        let Step { action, mut bindings, after, mut moment, .. } = self.steps[index].clone();
+        let Step { action, mut bindings, after, also_after, mut moment, .. } = self.steps[index].clone();
         let Some(draft) = self.draft_within(action, &bindings)? else { return Ok(()) };
         // If the step makes an id, its copy makes a new one, for which the pool must have room.
         let made = self.id_made_by(index).map(|old| (old, self.ids[old].pool.clone()));
@@ -130,7 +133,8 @@ impl Sequence<'_> {
         moment.customer = (moment.customer + rival.number) % self.shape.customers;
         let moment = self.with_required_customer(moment, action, &after);
         rival.steps.insert(index, self.steps.len());
-        self.add_step(action, draft, bindings, after, moment);
+        let also_after = also_after.iter().map(|step| *rival.steps.get(step).unwrap_or(step)).collect();
+        self.add_step(action, draft, bindings, after, moment).also_after = also_after;
         Ok(())
     }
 

@@ -7,7 +7,10 @@ use std::collections::BTreeSet;
 
 use dacapo_core::{CorrelationId, Event, Key, WallTime, timer::TimerId};
 
-use crate::runs::engine::waiting_timers::WaitingTimers;
+use crate::{
+    basics::mentions::{mentions, words},
+    runs::engine::waiting_timers::WaitingTimers,
+};
 
 /// What is known of the workflow that a fault has met.
 #[derive(Debug, Clone, Default)]
@@ -24,7 +27,7 @@ impl Workflow {
     }
 
     pub(super) fn of_texts(name: &str, data: &str) -> Self {
-        let [name, data] = [name, data].map(|text| words(text).map(str::to_owned).collect());
+        let [name, data] = [name, data].map(words);
         Self { correlation: None, name, data }
     }
 
@@ -50,14 +53,4 @@ impl Workflow {
             _ => self,
         }
     }
-}
-
-fn words(text: &str) -> impl DoubleEndedIterator<Item = &str> {
-    text.split(|c: char| !c.is_alphanumeric()).filter(|word| !word.is_empty())
-}
-
-/// Whether `known` holds the id in a key. That id is the key's last word with a digit, or else its last word.
-fn mentions(known: &BTreeSet<String>, key: &Key) -> bool {
-    let numbered = words(key.as_str()).rfind(|word| word.contains(|c: char| c.is_ascii_digit()));
-    numbered.or_else(|| words(key.as_str()).next_back()).is_some_and(|id| known.contains(id))
 }
