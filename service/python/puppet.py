@@ -1,6 +1,7 @@
 """The puppet in Python. See service/scenarios/README.md."""
 
 import asyncio
+import contextlib
 import dataclasses
 import logging
 import os
@@ -8,6 +9,7 @@ import ssl
 import sys
 import threading
 import time
+from collections.abc import AsyncIterator
 from pathlib import Path
 from typing import Any
 
@@ -15,14 +17,15 @@ from dacapo import Appended, Bus, BusError, Change, Declined, Event, Fixture, Fo
 
 Line = dict[str, Any]
 
-SETTINGS: Line = exact.loads(sys.argv[1])
+SETTINGS: Line = exact.loads(sys.argv[-1])
+HAS_ROUTES = "--fastapi" in sys.argv
 TLS = ssl.create_default_context(cafile=SETTINGS["ca"]) if "ca" in SETTINGS else None
 OPTIONS: Line = {"tls": TLS, "timeout": SETTINGS.get("timeout", 30), "numbers": "decimal" if "numbers" in SETTINGS else "native"}
 
 accounts: Service[Line] = Service(
     SETTINGS.get("name", "accounts"),
     lambda: {"balance": 0, "name": ""} | ({"lock": threading.Lock()} if "uncopyable" in SETTINGS else {}),
-    health_at=f"127.0.0.1:{SETTINGS['port']}" if "port" in SETTINGS else None,
+    health_at=f"127.0.0.1:{SETTINGS['port']}" if "port" in SETTINGS and not HAS_ROUTES else None,
     **{name: SETTINGS[name] for name in ("instance", "start", "rebuild", "handling_max", "retry_parked", "retired") if name in SETTINGS},
     secrets=["iban"],
     **OPTIONS,
@@ -335,6 +338,51 @@ async def main() -> None:
     listening.cancel()
 
 
+def serve_routes() -> None:
+    import fastapi
+
+    from dacapo import health
+    from dacapo.fastapi import attach, serve
+
+    async def name_caller(request: fastapi.Request) -> None:
+        request.state.caller = request.headers.get("caller")
+
+    def json(body: object, status: int = 200) -> fastapi.Response:
+        return fastapi.Response(exact.dumps(body), status)
+
+    @contextlib.asynccontextmanager
+    async def lifespan(_: object) -> AsyncIterator[None]:
+        home.loop = asyncio.get_running_loop()
+        yield
+
+    app = fastapi.FastAPI(dependencies=[fastapi.Depends(name_caller)], lifespan=lifespan)
+    app.add_exception_handler(Exception, lambda _, error: json({"error": str(error)}, 500))
+    attach(app, accounts)
+
+    @app.post("/decide")
+    async def decide(step: Step[Line], request: fastapi.Request) -> None:
+        await carry_out(exact.loads(await request.body()), step)
+
+    @app.get("/state/{key}")
+    async def state(key: str) -> fastapi.Response:
+        return json(await do({"do": "state", "key": key}))
+
+    @app.get("/healthz")
+    @app.get("/health_check")
+    async def check_health() -> fastapi.Response:
+        status, body = health.response_of(accounts.health())
+        return json(body, status)
+
+    @app.get("/total/{count}")
+    async def total(count: int) -> fastapi.Response:
+        return json({"total": await do({"do": "total", "count": count})})
+
+    try:
+        serve(app, port=SETTINGS["port"], log_level="warning")
+    except BusError:
+        sys.exit(77)
+
+
 async def credentials() -> dict[str, str]:
     return {"Authorization": Path(SETTINGS["credentials"]).read_text().removeprefix("Authorization: ")}
 
@@ -359,7 +407,10 @@ if "forms" in SETTINGS:
     accounts.form("Deposited", "Ordered")(form)
 
 if "describe" in SETTINGS:
-    say(lacks=["routes", "demands"], ends=list(ENDS), amounts=["0.10", "0.20", "5", "33.333333333333333333333"])
+    lacks = ["embedded", "decide", "demands"] if HAS_ROUTES else ["routes", "demands"]
+    say(lacks=lacks, adapter=HAS_ROUTES, ends=list(ENDS), amounts=["0.10", "0.20", "5", "33.333333333333333333333"])
+elif HAS_ROUTES and "instance" in SETTINGS:
+    serve_routes()
 elif "forks" in SETTINGS:
     os.fork()
     asyncio.run(accounts.run())

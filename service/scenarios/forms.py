@@ -90,6 +90,8 @@ def an_older_release_leaves_such_keys_to_the_newer(world):
     old.relay.hold("publish", "Withdrawn")
     old.begin_request("overtaken", 5)
     old.relay.held()
+    # The bus disconnects it when the newer release comes. Were it back before `Credited`, its request would rightly succeed.
+    old.relay.is_open = False
     world.service("two", folds=["Credited"])
     world.handled(world.publish(event("Credited", "ann", {"amount": -5})))
     old.relay.cut()

@@ -87,8 +87,9 @@ def overlapping_copies_get_the_first_outcome(world):
     for n, (kind, balance, change) in enumerate(cases):
         account = f"account-{n}"
         world.handled(world.publish(deposit(balance, account)))
-        # A route may have the state at hand, and read only the key of its answer.
-        slow.relay.hold(kind, account if kind == "publish" or "routes" in world.described["lacks"] else "request-")
+        # A route without an adapter may have the state at hand, and read only the key of its answer.
+        reads_answers = slow.has_routes and not world.described.get("adapter")
+        slow.relay.hold(kind, "request-" if kind == "read" and reads_answers else account)
         waiting = slow.begin_request(f"r-{n}", 4, account=account)
         slow.relay.held()
         if change:
@@ -240,6 +241,17 @@ def a_key_is_for_one_caller_and_one_content(world):
     kept = [it["data"]["request"] for it in world.events(type="RequestAnswered")]
     same([(it["caller"], it["key"], it["body"]["amount"]) for it in kept], [("a", "r", 1), ("b", "r", 3)])
     assert "sesame" not in str(world.events())
+
+
+@rule("routes")
+def a_key_that_has_expired_gets_409(world):
+    """Once a record has expired, respond to its key with 409, `first_status` and `took_effect`."""
+    world.serve("--keep-requests", "1s")
+    service = world.service()
+    same(service.request("r", 0)[0], "Done")
+    until(lambda: "dacapoannex" in world.events(type="RequestAnswered")[0].get("attributes", ()), "the record expires")
+    status, body, _ = ask(world.service("two").port, "POST", "/decide", {"account": "ann", "amount": 0}, {"Idempotency-Key": "r"})
+    same((status, body["first_status"], body["took_effect"], len(world.decided())), (409, 200, True, 1))
 
 
 @rule("waiting")

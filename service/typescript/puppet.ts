@@ -7,7 +7,10 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { inspect } from "node:util";
 import { isMainThread } from "node:worker_threads";
 
+import type { ErrorRequestHandler } from "express";
+
 import { parse, stringify } from "./src/exact.js";
+import { decision, handleErrors, readiness, serve } from "./src/express.js";
 import { Bus, BusError, Declined, Fixture, Service, Unanswered, effectOf } from "./src/index.js";
 import type { Call, Change, Inconsistent, NewEventOf, Outcome, Refused, Request, SchedulingStep, Step } from "./src/index.js";
 
@@ -104,7 +107,8 @@ interface Line {
 
 const say = (line: object) => console.log(stringify(line));
 const ms = (seconds?: number) => seconds && seconds * 1000;
-const settings = parse(process.argv[2] ?? "") as Settings;
+const settings = parse(process.argv.at(-1) ?? "") as Settings;
+const hasRoutes = process.argv.includes("--express");
 const options = { ca: settings.ca && readFileSync(settings.ca), timeoutMs: ms(settings.timeout), numbers: settings.numbers && ("bigint" as const) };
 // Under `numbers` all amounts are of the type bigint, and adding a number to one throws.
 const zero = (settings.numbers ? 0n : 0) as number;
@@ -118,7 +122,7 @@ const accounts = new Service<Account, Events>(settings.name ?? "accounts", initi
   retired: settings.retired,
   secrets: ["iban"],
   handlingMaxMs: ms(settings.handling_max),
-  healthAt: settings.port ? `127.0.0.1:${settings.port}` : undefined,
+  healthAt: settings.port && !hasRoutes ? `127.0.0.1:${settings.port}` : undefined,
 });
 const bus = settings.instance ? accounts : new Bus<Events>({ ...options, source: "puppet" });
 
@@ -377,8 +381,30 @@ function answer(text: string): void {
   );
 }
 
+async function serveRoutes(): Promise<void> {
+  const { default: express } = await import("express");
+  const app = express().use(express.text({ type: () => true }), (request, response, next) => {
+    response.locals.caller = request.get("Caller");
+    next();
+  });
+  app.post("/decide", decision(accounts, 200, (step, { body }) => carryOut(parse(body as string) as Order, step)));
+  app.get("/state/:key", async ({ params }, response) => response.send(stringify(await accounts.state(params.key))));
+  app.get("/total/:count", async ({ params }, response) => response.json({ total: totalOf(await accounts.states(numberedKeys(Number(params.count)))) }));
+  app.get(["/healthz", "/health_check"], readiness(accounts));
+  const tellFailure: ErrorRequestHandler = (error: Error, _request, response, _next) => response.status(500).json({ error: error.message });
+  await serve(app.use(handleErrors, tellFailure), accounts, { host: "127.0.0.1", port: settings.port });
+}
+
+function endRefused(error: Refused): void {
+  console.error(error.message);
+  process.exitCode = 77;
+}
+
 if (settings.describe) {
-  say({ lacks: ["routes", "demands"], ends: Object.keys(ends), amounts: ["1000000000000000000", "5"] });
+  const lacks = hasRoutes ? ["embedded", "decide", "demands"] : ["routes", "demands"];
+  say({ lacks, adapter: hasRoutes, ends: Object.keys(ends), amounts: ["1000000000000000000", "5"] });
+} else if (hasRoutes && settings.instance) {
+  await serveRoutes().catch(endRefused);
 } else if (settings.forks) {
   if (cluster.isPrimary) cluster.fork();
   await accounts.run();
@@ -387,10 +413,7 @@ if (settings.describe) {
   createInterface({ input: process.stdin }).on("line", answer);
 } else {
   const lines = createInterface({ input: process.stdin }).on("line", answer);
-  await accounts.run().catch((error: Refused) => {
-    console.error(error.message);
-    process.exitCode = 77;
-  });
+  await accounts.run().catch(endRefused);
   lines.close();
   process.stdin.destroy();
 }

@@ -15,18 +15,30 @@ use crate::support::{
 const DACAPO: &str = env!("CARGO_BIN_EXE_dacapo");
 const RULES: &str = include_str!("../../../service/scenarios/README.md");
 const SOURCE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../service");
+/// The puppet in Python starts over a hundred times, so its bytecode is kept, outside of the checkout.
+const BYTECODE_CACHE: &str = concat!("pycache_prefix=", env!("CARGO_TARGET_TMPDIR"), "/bytecode");
 
 /// Runs the scenarios but those that need a capability which the language is documented to lack.
 ///
 /// CI runs only `part` of them. Rust has all, and the other three languages each have another sixth.
 fn scenarios(python: &str, puppet: &[&str], language: &str, part: &str) {
+    chosen_scenarios(python, puppet, language, ("SCENARIOS_PART", dacapo_testkit::repeats(part, "1/1")));
+}
+
+/// Runs the scenarios through an adapter. CI runs those of requests, and those of its start and its end.
+fn adapter_scenarios(python: &str, puppet: &[&str], framework: &str) {
+    let words = "requests. response_at_a_stop refuses_requests waits_for_its_bus was_given_up_ends";
+    chosen_scenarios(python, puppet, framework, ("SCENARIOS", dacapo_testkit::repeats(words, "")));
+}
+
+fn chosen_scenarios(python: &str, puppet: &[&str], language: &str, (variable, choice): (&str, &str)) {
     let row = RULES.lines().find_map(|line| line.strip_prefix(&format!("| {language} | *")));
     let lacks =
         row.and_then(|row| row.strip_suffix("* |")).expect("service/scenarios/README.md says what the language lacks");
     let mut command = Command::new(python);
     // With these, each puppet would compile Python's library anew, or read all of the machine's certificates.
     command.env_remove("PYTHONDONTWRITEBYTECODE").env_remove("NODE_EXTRA_CA_CERTS");
-    command.env("SCENARIOS_PART", dacapo_testkit::repeats(part, "1/1"));
+    command.env(variable, choice);
     let ran = printed(command.arg(format!("{SOURCE}/scenarios.py")).arg(DACAPO).args(puppet));
     assert_prints(&ran, 0, &["OK: ", &format!("for lack of [{lacks}]")]);
 }
@@ -62,15 +74,37 @@ fn a_script_in_lua_meets_the_scenarios() {
 #[test]
 fn the_client_for_python_meets_the_scenarios() {
     let Some(python) = python_with(&["websockets"]) else { return };
-    // The puppet starts over a hundred times, so its bytecode is kept, outside of the checkout.
-    let cache = concat!("pycache_prefix=", env!("CARGO_TARGET_TMPDIR"), "/bytecode");
-    scenarios(&python, &[&python, "-X", cache, &format!("{SOURCE}/python/puppet.py")], "Python", "2/6");
+    scenarios(&python, &[&python, "-X", BYTECODE_CACHE, &format!("{SOURCE}/python/puppet.py")], "Python", "2/6");
 }
 
 #[test]
 fn the_client_for_typescript_meets_the_scenarios() {
     let (Some(python), Some(built)) = (python_with(&["json"]), built()) else { return };
     scenarios(&python, &["node", &format!("{built}/typescript/dist/puppet.js")], "TypeScript", "3/6");
+}
+
+#[test]
+fn the_adapter_for_fastapi_meets_the_scenarios() {
+    let Some(python) = python_with(&["websockets", "fastapi", "uvicorn"]) else { return };
+    let puppet = format!("{SOURCE}/python/puppet.py");
+    adapter_scenarios(&python, &[&python, "-X", BYTECODE_CACHE, &puppet, "--fastapi"], "FastAPI");
+}
+
+#[test]
+fn the_adapter_for_express_meets_the_scenarios() {
+    let (Some(python), Some(built)) = (python_with(&["json"]), built()) else { return };
+    adapter_scenarios(&python, &["node", &format!("{built}/typescript/dist/puppet.js"), "--express"], "Express");
+}
+
+#[test]
+fn both_adapters_fit_their_frameworks() {
+    let modules = ["websockets", "fastapi", "uvicorn", "httpx", "python_multipart"];
+    let (Some(python), Some(built)) = (python_with(&modules), built()) else { return };
+    let mut unittest = Command::new(python);
+    unittest.args(["-B", "-m", "unittest", "tests/test_fastapi.py"]).current_dir(format!("{SOURCE}/python"));
+    assert_prints(&printed(unittest.env("DACAPO", DACAPO)), 0, &["OK"]);
+    let tests = format!("{built}/typescript/dist/tests/express.test.js");
+    assert_prints(&printed(Command::new("node").args(["--test", &tests]).env("DACAPO", DACAPO)), 0, &["fail 0"]);
 }
 
 /// Released programs rely on these rules, so they are judged whichever part of the scenarios runs above.

@@ -34,7 +34,7 @@ def key_of(request: Request) -> str:
 async def decide(request: Request, route: str, status: int, decision: Callable[[Step[Order]], object]) -> Decided:
     if not (key := request.headers.get("Idempotency-Key")):
         raise Declined("send an Idempotency-Key", status=400)
-    asked = dacapo.Request(request.method, route, parameters=request.path_params, body=await request.body(), status=status)
+    asked = dacapo.Request(request.method, route, parameters=request.path_params, body=await request.body(), status=status, key=key)
     return await service.decide(decision, id=f"{request.url.path} {key}", request=asked, traceparent=request.headers.get("traceparent"))
 
 

@@ -17,7 +17,7 @@ function decide<Result>(request: Request<{ id: string }>, route: string, status:
   if (!key) throw new Declined("send an Idempotency-Key", { status: 400 });
   return service.decide((step) => decision(`order-${id}`, step), {
     id: `${request.path} ${key}`,
-    request: { method: request.method, route, parameters: { id }, body: request.body, status },
+    request: { method: request.method, route, parameters: { id }, body: request.body, status, key },
     traceparent: request.get("traceparent"),
   });
 }

@@ -72,6 +72,10 @@ class OpenDecision:
     ended: asyncio.Event = field(default_factory=asyncio.Event)
 
 
+class Expired(Declined):
+    """The first request under this id has expired. `data` has its `first_status`, and whether it `took_effect`."""
+
+
 class RequestNames:
     """The names of a request without a body or a caller, as an instance in Rust derives them."""
 
@@ -113,6 +117,9 @@ class Decisions(Generic[S]):
         own_id, may_be_made = terms.id or new_id(), bool(terms.id)
         name = ids.step_name(self.instance.source, own_id)
         looks_first = may_be_made and not terms.is_id_drawn
+        if terms.is_id_drawn:
+            # How a record is written depends on what the bus says at the start of a connection.
+            await self.instance.link.usable()
         while True:
             if looks_first:
                 name, first = await self._look_up(own_id)
@@ -254,7 +261,7 @@ def _expired(first_status: int, took_effect: bool) -> Declined:
     """What any request gets under the id of one that has expired, since the two cannot be compared any more."""
     effect = "took effect" if took_effect else "had no effect"
     message = f"this idempotency key belongs to a request that has expired; that got {first_status} and {effect}, and this one has none"
-    return Declined(f"{message}; use a new key for a new request", {"first_status": first_status, "took_effect": took_effect}, status=409)
+    return Expired(f"{message}; use a new key for a new request", {"first_status": first_status, "took_effect": took_effect}, status=409)
 
 
 class Anew(Exception):

@@ -23,6 +23,11 @@ class Health:
         return self.is_healthy
 
 
+def response_of(health: Health) -> tuple[int, dict[str, object]]:
+    timers: dict[str, object] = {"failing_timers": health.failing_timers} if health.failing_timers else {}
+    return (503, {"error": health.reason, **timers}) if health.reason else (200, {"status": "ok", **timers})
+
+
 async def serve(address: str, health: Callable[[], Health], *, is_shared: bool) -> asyncio.Server:
     """Forked workers share the port, and any of them answers."""
     host, colon, port = address.rpartition(":")
@@ -37,10 +42,7 @@ async def serve(address: str, health: Callable[[], Health], *, is_shared: bool) 
             if target.partition(b"?")[0] not in (b"/readyz", b"/healthz", b"/health_check"):
                 status, said = 404, {"error": "there is no such route; ask /readyz"}
             else:
-                now = health()
-                status, said = (503, {"error": now.reason}) if now.reason else (200, {"status": "ok"})
-                if now.failing_timers:
-                    said["failing_timers"] = now.failing_timers
+                status, said = response_of(health())
             body = json.dumps(said)
             head = f"HTTP/1.1 {status} {HTTPStatus(status).phrase}\r\nContent-Type: application/json\r\nContent-Length: {len(body)}"
             writer.write(f"{head}\r\nConnection: close\r\n\r\n{'' if method == b'HEAD' else body}".encode())

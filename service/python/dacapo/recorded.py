@@ -41,6 +41,8 @@ class Request:
     """That of its response, unless it is declined."""
     time: float | None = None
     """The `time.time()` by which the route decides. Rules of invariants get it as `request.time`."""
+    key: str | None = None
+    """Its `Idempotency-Key`, if the `id` of `decide` is not just that. By it a simulation finds the events of a request."""
 
     def __post_init__(self) -> None:
         if not self.route.startswith("/") or "?" in self.route:
@@ -83,6 +85,7 @@ def record_of(request: Request, declared_secrets: Collection[str]) -> Record:
         "parameters": parameters or None,
         "body": body if is_kept else None,
         "caller": caller,
+        "key": request.key or None,
         "left_out": [*secrets.found, *([] if is_kept else [WHOLE_BODY])] or None,
         "time": None if request.time is None else int(request.time * 1_000_000),
     }
@@ -91,6 +94,11 @@ def record_of(request: Request, declared_secrets: Collection[str]) -> Record:
         whole = _canonical([method, request.route, caller, _parameters_of(request, _NoSecrets(())), _body_of(request.body, _NoSecrets(()))[0]])
     kept = {name: it for name, it in fields.items() if it is not None}
     return Record(kept, _digest(content), request.status, whole, whole != content, frozenset(secrets.declared))
+
+
+def id_of(request: Request) -> str | None:
+    """The id of an adapter's decision. A key is valid for one caller, whose name must not stay in the log for ever."""
+    return request.key if request.key is None or request.caller is None else _digest(f"{request.caller}\n{request.key}")
 
 
 def _digest(text: str) -> str:

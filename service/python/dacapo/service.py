@@ -198,12 +198,7 @@ class Service(Bus, Generic[S]):
 
     async def run(self) -> None:
         """Runs until SIGTERM or SIGINT, and then stops. Raises `Refused` if the bus will not have this service."""
-
-        async def serve() -> None:
-            await self.start()
-            await self._bus_client.failure()
-
-        loop, task, signals = asyncio.get_running_loop(), asyncio.create_task(serve()), (signal.SIGTERM, signal.SIGINT)
+        loop, task, signals = asyncio.get_running_loop(), asyncio.create_task(self._run_until_failure()), (signal.SIGTERM, signal.SIGINT)
         # A signal has one handler, which ends all services that run.
         _running.add(task)
         try:
@@ -289,6 +284,10 @@ class Service(Bus, Generic[S]):
         async with self._bus_client.in_time(awaited):
             decided = await self._bus_client.decisions.decide(decision, terms, awaited)
         return decided if keep else decided.receipts
+
+    async def _run_until_failure(self) -> None:
+        await self.start()
+        await self._bus_client.failure()
 
     def _new_bus_client(self, source: str, settings: Settings) -> Runner[S]:
         settings = replace(settings, blocked_max=self.__options.handling_max or settings.blocked_max)

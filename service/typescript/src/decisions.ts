@@ -57,11 +57,14 @@ export class RequestNames {
   }
 }
 
+/** The first request under this id has expired. `data` has its `first_status`, and whether it `took_effect`. */
+export class Expired extends Declined {}
+
 /** What any request gets under the id of one that has expired, since the two cannot be compared any more. */
 function expired(firstStatus: number, tookEffect: boolean): Declined {
   const first = `that got ${firstStatus} and ${tookEffect ? "took effect" : "had no effect"}`;
   const message = `this idempotency key belongs to a request that has expired; ${first}, and this one has none; use a new key for a new request`;
-  return new Declined(message, { data: { first_status: firstStatus, took_effect: tookEffect }, status: 409 });
+  return new Expired(message, { data: { first_status: firstStatus, took_effect: tookEffect }, status: 409 });
 }
 
 /** A step rests on a former log or on forgotten values, so it is not sent again. An earlier attempt may have taken effect. */
@@ -140,6 +143,8 @@ export class Decisions<State> {
   }
 
   private async once(decision: Decision<State>, terms: Terms, call: OpenDecision, signal: AbortSignal): Promise<Decided> {
+    // How a record is written depends on what the bus says at the start of a connection.
+    if (terms.isIdDrawn) await unlessAborted(signal, this.instance.link.usable());
     for (const asked = { ...terms, call, signal, name: stepName(this.instance.source, terms.id ?? newId()), wasSent: false }; ; asked.wasSent = true) {
       const first = asked.wasSent || !asked.isIdDrawn ? await this.lookUp(asked) : undefined;
       const { name } = asked;

@@ -25,6 +25,6 @@ export async function serve(address: string, health: () => Health, signal: Abort
   await once(server.listen({ host: host || undefined, port: Number(port), signal }), "listening", { signal });
 }
 
-function responseOf({ reason, failingTimers: failing_timers }: Health): [status: number, body: object] {
+export function responseOf({ reason, failingTimers: failing_timers }: Health): [status: number, body: object] {
   return reason ? [503, { error: reason, failing_timers }] : [200, { status: "ok", failing_timers }];
 }

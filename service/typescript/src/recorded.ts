@@ -31,6 +31,8 @@ export interface Request {
   status?: number;
   /** The `Date.now()` by which the route decides. Rules of invariants get it as `request.time`. */
   time?: number;
+  /** Its `Idempotency-Key`, if the `id` of `decide` is not just that. By it a simulation finds the events of a request. */
+  key?: string;
 }
 
 /** The fields of a recorded request, the digest of its content, and its status. */
@@ -67,6 +69,7 @@ export function recordOf(request: Request, declaredSecrets: readonly string[]): 
     parameters: Object.keys(parameters).length > 0 ? parameters : undefined,
     body: isKept && body !== null ? body : undefined,
     caller,
+    ...(request.key ? { key: request.key } : {}),
     left_out: leftOut.length > 0 ? leftOut : undefined,
     time,
   };
@@ -81,6 +84,11 @@ export function recordOf(request: Request, declaredSecrets: readonly string[]): 
     hasSecret: whole !== content,
     secretFields: (response) => secrets.declared.filter((name) => wordsOf(response.toLowerCase()).includes(name)),
   };
+}
+
+/** The id of an adapter's decision. A key is valid for one caller, whose name must not stay in the log for ever. */
+export function idOf({ caller, key }: Request): string | undefined {
+  return key === undefined || caller === undefined ? key : digestOf(`${caller}\n${key}`);
 }
 
 function digestOf(text: string): string {

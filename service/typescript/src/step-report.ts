@@ -16,6 +16,7 @@ const ERROR_CHARS_MAX = 400;
 export const IS_REPORTING = PATH !== "";
 
 const definitions = new WeakMap<object, Place[]>();
+const wrapped = new WeakMap<object, object>();
 let count = 0;
 let opened: { file: number; release: number } | undefined;
 
@@ -58,8 +59,13 @@ export function noteDefinition(added: unknown): void {
   if (IS_REPORTING && typeof added === "function") definitions.set(added, callers());
 }
 
+/** Reports will name the line of the user's function for this wrapper. */
+export function noteWrapper(wrapper: object, inner: object): void {
+  if (IS_REPORTING) wrapped.set(wrapper, inner);
+}
+
 export function definitionOf(registered: object): Place[] | undefined {
-  return definitions.get(registered);
+  return definitions.get(wrapped.get(registered) ?? registered);
 }
 
 /** Reports events that are published outside of a step. */

@@ -66,6 +66,11 @@ try {
     assert.equal(run("node", written("both.js", REQUIRES, compares)), "true\n");
   });
 
+  await test("the adapter for Express loads in both forms", () => {
+    const loads = 'import("dacapo/express").then((it) => console.log(typeof it.serve, typeof require("dacapo/express").serve));';
+    for (const flags of [[], ["--no-experimental-require-module"]]) assert.equal(run("node", ...flags, written("adapter.js", loads)), "function function\n");
+  });
+
   await test("it loads under the defaults of Jest", () => {
     const printed = run(join(TOOLS, "jest"), written("shop.test.js", REQUIRES, MAIN, 'test("shop", () => main("jest"), 100_000);'));
     assert.match(printed, /jest Confirmed/);

@@ -11,7 +11,7 @@ const CHECK_OF_STATE: &str = r#"if await step.state(event.key) == "Placed":"#;
 
 #[test]
 fn the_workflow_in_python_holds_until_its_timeout_ignores_the_state() {
-    let Some(python) = python_with(&["dacapo", "starlette", "uvicorn"]) else { return };
+    let Some(python) = python_with(&["dacapo", "fastapi", "uvicorn"]) else { return };
     let (scratch, page) = (scratch_for_programs("readme-python"), Page::of("docs/guides/python-and-typescript.md"));
     let save = |file: &str, text: &str| fs::write(scratch.join(file), text).expect("is saved");
     let service = page.block("service").join("\n");

@@ -24,7 +24,9 @@ pub(crate) fn project(template: &Path, client: &Path) -> Scratch {
     }
     fs::create_dir(scratch.join("node_modules")).expect("is made");
     symlink(client, scratch.join("node_modules/dacapo")).expect("is linked");
-    symlink(client.join("node_modules/@types"), scratch.join("node_modules/@types")).expect("is linked");
+    for package in ["node_modules/@types", "node_modules/express"] {
+        symlink(client.join(package), scratch.join(package)).expect("is linked");
+    }
     scratch
 }
 
