@@ -65,9 +65,11 @@ export function decision<State, Events, Parameters = Record<string, string>, Bod
   };
 }
 
-/** Responds to `Declined` with its status, and with 503 if the bus has not answered. It passes other errors on. */
-export const handleErrors: ErrorRequestHandler = (error: unknown, _, response, next) => {
-  if (response.headersSent) return next(error);
+/** Responds in JSON to refusals, also those of `express.json`, and with 503 if the bus has not answered. It passes other errors on. */
+export const handleErrors: ErrorRequestHandler = (thrown: unknown, _, response, next) => {
+  if (response.headersSent) return next(thrown);
+  const hasHeaders = thrown instanceof Error && "headers" in thrown;
+  const error = hasHeaders ? thrown : (asDeclined(thrown) ?? thrown);
   if (error instanceof Expired) return respond(response, error.status, { error: error.message, ...(error.data as object) });
   if (error instanceof Declined) return respond(response, error.status, { error: error.message, data: error.data ?? undefined });
   if (!(error instanceof BusError) || error instanceof Refused) return next(error);

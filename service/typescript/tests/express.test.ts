@@ -12,7 +12,7 @@ import { test } from "node:test";
 
 import express from "express";
 
-import { decision } from "../src/express.js";
+import { decision, handleErrors } from "../src/express.js";
 import { Service } from "../src/index.js";
 
 interface Answered {
@@ -31,10 +31,11 @@ const router = express.Router().post(["/notes/:token{/:page}", /^\/old\/\d+$/], 
 router.post("/cancel/:status", decision(service, 204, (_, { params }) => {
   if (params.status !== "0") throw Object.assign(new Error("not now"), { status: Number(params.status), expose: true });
 }));
-const server = express().set("env", "test").use("/tenants/:tenant", router).use(router).listen(0, "127.0.0.1");
+const server = express().set("env", "test").use(express.json()).use("/tenants/:tenant", router).use(router, handleErrors).listen(0, "127.0.0.1");
 
-function post(path: string, key = path): Promise<Response> {
-  return fetch(`http://127.0.0.1:${(server.address() as AddressInfo).port}${path}`, { method: "POST", headers: { "Idempotency-Key": key } });
+function post(path: string, key = path, body = "{}"): Promise<Response> {
+  const headers = { "Idempotency-Key": key, "Content-Type": "application/json" };
+  return fetch(`http://127.0.0.1:${(server.address() as AddressInfo).port}${path}`, { method: "POST", headers, body });
 }
 
 async function lastRecords(count: number): Promise<Answered[]> {
@@ -67,8 +68,11 @@ try {
     assert.deepEqual((await lastRecords(2)).map(({ status }) => status), [404, 204]);
   });
 
-  await test("an empty or long key gets 400", async () => {
-    for (const key of ["", "x".repeat(257)]) assert.equal((await post("/orders/7", key)).status, 400);
+  await test("a malformed key or body gets 400 in JSON", async () => {
+    for (const [key, body] of [["", "{}"], ["x".repeat(257), "{}"], ["k", "{"]]) {
+      const response = await post("/orders/7", key, body);
+      assert.deepEqual([response.status, Object.keys((await response.json()) as object)], [400, ["error"]]);
+    }
   });
 } finally {
   server.close();
