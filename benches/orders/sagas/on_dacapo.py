@@ -1,10 +1,11 @@
 """The saga on Dacapo, in Python."""
 
-import asyncio
+import gc
 import os
 from typing import Any
 
 import uvicorn
+import uvloop
 from dacapo import Event, Outcome, Service, Step
 from starlette.applications import Starlette
 from starlette.requests import Request
@@ -91,4 +92,6 @@ async def main() -> None:
         await uvicorn.Server(uvicorn.Config(app, "127.0.0.1", int(os.environ["PORT"]), log_level="warning")).serve()
 
 
-asyncio.run(main())
+# The template has these settings through `dacapo.fastapi.serve`.
+gc.set_threshold(10_000)
+uvloop.run(main())

@@ -3,6 +3,7 @@
 import asyncio
 import contextlib
 import functools
+import gc
 import hashlib
 import inspect
 import re
@@ -37,6 +38,8 @@ IDEMPOTENCY_KEY = re.compile("[ -~]{1,256}")
 PASSING_STATUSES = (408, 425, 429)
 # After the service has stopped, a client that stalls holds up the end for so many seconds.
 CLOSE_WITHIN = 5
+# Python looks for cycles after so many new objects. At its default it mostly visits those of open requests, and frees none.
+COLLECT_AFTER = 10_000
 
 
 async def _now() -> float:
@@ -79,6 +82,8 @@ def serve(app: FastAPI, **options: Any) -> None:
     """Runs an attached app until SIGTERM or SIGINT, with the options of `uvicorn.Config`. Raises `Refused` as `Service.run` does."""
     if not hasattr(app.state, "dacapo_service"):
         raise ValueError("this app has no service; call `attach` first")
+    if 0 < gc.get_threshold()[0] < COLLECT_AFTER:
+        gc.set_threshold(COLLECT_AFTER)
     _Server(uvicorn.Config(app, **{"timeout_graceful_shutdown": CLOSE_WITHIN, **options})).run()
     running: asyncio.Task[None] = app.state.dacapo_running
     if not running.cancelled():

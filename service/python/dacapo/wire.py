@@ -64,6 +64,11 @@ def is_loopback(address: str) -> bool:
         return host.rpartition(".")[2] == "localhost"
 
 
+def _new_loop_like(loop: asyncio.AbstractEventLoop) -> asyncio.AbstractEventLoop:
+    """A program that has chosen uvloop gets its speed for the socket too."""
+    return type(loop)() if type(loop).__module__ == "uvloop" else asyncio.new_event_loop()
+
+
 class Outbox:
     """Frames that wait for the socket, in order. Any thread may put, and one takes.
 
@@ -103,7 +108,7 @@ class Wire:
     def __init__(self, address: str, settings: Settings, hello: Frame | None) -> None:
         self._address, self._settings = address, settings
         self._home = asyncio.get_running_loop()
-        self._loop = asyncio.new_event_loop() if has_threads() else self._home
+        self._loop = _new_loop_like(self._home) if has_threads() else self._home
         self._inbox: asyncio.Queue[list[Frame] | Exception] = asyncio.Queue()
         self._outbox, self._has_frames = Outbox(), asyncio.Event()
         # Whether the writer is sure to look into the outbox again.
