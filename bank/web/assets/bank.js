@@ -5,7 +5,7 @@
 
 /** What the page knows before it has been told anything. */
 export const nothing = {
-  user: null, viewer: null, weather: null,
+  user: null, weather: null,
   position: 0, mark: null, accounts: [], payments: [],
   asks: [], // requests from this page whose result is not in the ledger yet, newest first
   chosen: null, line: "connecting",
@@ -44,6 +44,7 @@ const answered = (ask, outcome) => ({
   sentence: outcome.sentence,
   position: outcome.position,
   payment: outcome.payment,
+  isUnsent: outcome.outcome === "pending" && !outcome.payment,
 });
 
 // Applies one change; a change that is known already has no effect.
@@ -188,14 +189,6 @@ function time(element, us) {
   element.title = date.toLocaleString("en-GB");
 }
 
-function trail(element, correlation, what) {
-  const link = slot("trail", element);
-  link.hidden = !state.viewer || !correlation;
-  if (link.hidden) return;
-  link.href = `${state.viewer}/correlation/${encodeURIComponent(correlation)}`;
-  link.setAttribute("aria-label", `What caused this: ${what}`);
-}
-
 function drawAccount(element, account) {
   const link = slot("link", element);
   link.href = `/accounts/${account.id}`;
@@ -219,7 +212,6 @@ function drawEntry(element, entry) {
   time(slot("time", element), entry.time);
   write(slot("amount", element), `${entry.direction === "credit" ? "+" : "−"}${pounds(entry.pence)}`);
   write(slot("holds", element), pounds(entry.balance));
-  trail(element, entry.correlation, entry.title);
 }
 
 // Requests and payments are shown in one list; a request becomes a payment.
@@ -236,9 +228,8 @@ function drawOrder(element, order) {
   write(slot("title", element), order.title);
   write(slot("reference", element), order.reference ?? "");
   write(slot("sentence", element), order.status === "accepted" ? "" : order.sentence);
-  write(slot("status", element), order.status);
+  write(slot("status", element), order.isUnsent ? "not sent" : order.status);
   time(slot("time", element), order.time);
-  trail(element, order.correlation, order.title);
 }
 
 function drawChoices() {
@@ -392,10 +383,11 @@ async function ask(form) {
   if (deed === "pay") fields.set("to", accountOf(fields.get("to")));
   const own = { request: fields.get("request"), deed, account: fields.get("account"), pence, title: titleOf(deed, fields, pence), reference: fields.get("reference")?.trim() ?? "", time: Date.now() * 1000 };
   dispatch({ type: "asked", ask: own });
+  say(`${own.title}: sending.`, "pending");
   const typed = all("input:not([type=hidden])", form).map((input) => [input, input.value]);
   for (const [input] of typed) input.value = "";
   preview(form);
-  let outcome = await outcomeOf(form.action, new URLSearchParams(fields), own.request);
+  let outcome = await outcomeOf(form.action, new URLSearchParams(fields), own);
   dispatch({ type: "answered", request: own.request, outcome });
   say(outcome.sentence, outcome.outcome);
   if (outcome.outcome === "pending") {
@@ -428,7 +420,8 @@ async function goBack(link) {
   say("Cannot load earlier entries. Try again.");
 }
 
-async function outcomeOf(url, body, request) {
+const UNSENT = "Keep this page open: it tries again, and nothing can happen twice.";
+async function outcomeOf(url, body, { request, title }) {
   for (let wait = 400; ; wait = Math.min(wait * 2, 4_000)) {
     try {
       const answer = await fetch(url, { method: "POST", body, headers: { accept: "application/json" } });
@@ -436,9 +429,13 @@ async function outcomeOf(url, body, request) {
       if (answer.ok) {
         const outcome = await answer.json();
         if (outcome.outcome !== "pending" || outcome.payment) return outcome;
-        dispatch({ type: "answered", request, outcome });
       }
     } catch { /* the bank cannot be reached; try again */ }
+    // A request whose response was lost may have arrived. The ledger then has it, and it is no longer among the asks.
+    if (state.asks.some((ask) => ask.request === request)) {
+      dispatch({ type: "answered", request, outcome: { outcome: "pending", sentence: UNSENT } });
+      say(`${title}: not sent, as far as this page can tell. ${UNSENT}`, "pending");
+    }
     await pause(wait);
   }
 }
@@ -514,6 +511,8 @@ async function start() {
   const chosen = one("#home").dataset.account;
   if (chosen) dispatch({ type: "chosen", account: chosen });
   listen();
+  // Only this page can still send such a request.
+  addEventListener("beforeunload", (event) => { if (state.asks.some((ask) => ask.isUnsent)) event.preventDefault(); });
   document.addEventListener("submit", (event) => {
     const form = event.target.closest("form[data-deed]");
     if (!form) return;

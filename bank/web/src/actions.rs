@@ -171,7 +171,7 @@ impl ActionHandler {
         let to = AccountId::new(to.as_str()).map_err(|_| {
             Outcome::rejected(
                 "recipient",
-                format!("“{to}” is not the id of an account. An id looks like ada-everyday."),
+                format!("“{to}” is not the id of an account. An id looks like c101-everyday."),
             )
         })?;
         let reference = typed::text(field(fields, "reference"));
@@ -186,6 +186,13 @@ impl ActionHandler {
             return Err(Outcome::rejected("self_transfer", "An account cannot pay itself. Choose another recipient."));
         }
         let payment = payment_of(user, request_id);
+        // A payment that was ordered before the account was closed keeps its outcome.
+        if self.ledger.read(|_, ledger| ledger.is_closed(&to) && ledger.payment(&payment).is_none()) == Some(true) {
+            return Err(Outcome::rejected(
+                "recipient",
+                format!("The account {to} is closed. Choose another recipient."),
+            ));
+        }
         let call = ServiceRequest {
             address: &self.services.transactions,
             path: "/transactions".to_owned(),

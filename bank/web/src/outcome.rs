@@ -66,7 +66,7 @@ impl Outcome {
 pub(crate) fn sentence(reason: Reason, from: &AccountId, to: &AccountId) -> String {
     match reason {
         Reason::UnknownSender => format!("There is no account {from} to pay from. Choose one of yours."),
-        Reason::UnknownRecipient => format!("There is no account {to}. Check the name that you were given."),
+        Reason::UnknownRecipient => format!("There is no account {to}. Check the id that you were given."),
         Reason::InsufficientFunds => {
             format!("There is not enough money in {from}. Send less, or make a deposit first.")
         }

@@ -1,7 +1,7 @@
 //! Entries of an account that are too old for the ledger: read from the event log, newest first.
 //!
 //! The balance after each entry is computed backwards from the ledger. So an old page needs all newer ones, and there
-//! is a limit to how far it goes back; the viewer shows the rest.
+//! is a limit to how far it goes back.
 
 use dacapo_bank::{
     events::{ConfirmedCredit, ConfirmedDebit, Fact as _},
@@ -70,7 +70,9 @@ pub(crate) async fn earlier_entries(
             }
             let entry = ledger.read(|_, ledger| {
                 let order = money.transaction.clone().and_then(|transaction| ledger.payment(&transaction));
-                Entry::new(event, money, balance_after, order)
+                let mut entry = Entry::new(event, money, balance_after, order);
+                ledger.name_payer(&mut entry);
+                entry
             });
             entries.push(entry.ok_or(NoStatement::Unavailable)?);
         }

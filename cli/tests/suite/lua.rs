@@ -145,24 +145,30 @@ fn nectar_joins_the_running_bank_and_counts_from_the_beginning_of_the_log() {
     let accounts = service(directory, &bus, &script("accounts.lua"), &memory);
     let transactions = service(directory, &bus, &script("transactions.lua"), &memory);
     assert_eq!(users.ask("POST", "/users", r#"{"id": "ann", "name": "Ann"}"#).0, 201);
-    for account in ["ann-1", "ann-2"] {
-        assert_eq!(users.ask("POST", "/users/ann/accounts", &json!({"account": account}).to_string()).0, 202);
+    assert_eq!(users.ask("POST", "/users", r#"{"id": "ben", "name": "Ben"}"#).0, 201);
+    for (user, account) in [("ann", "ann-1"), ("ann", "ann-2"), ("ben", "ben-1")] {
+        assert_eq!(
+            users.ask("POST", &format!("/users/{user}/accounts"), &json!({"account": account}).to_string()).0,
+            202
+        );
         accounts.until("GET", &format!("/accounts/{account}"), |status, _| status == 200);
     }
-    assert_eq!(accounts.ask("POST", "/accounts/ann-1/deposit", r#"{"pence": 50000}"#).0, 200);
-    let pay = |id: &str, pence: u64| {
-        let order = json!({"id": id, "from": "ann-1", "to": "ann-2", "pence": pence});
+    assert_eq!(accounts.ask("POST", "/accounts/ann-1/deposit", r#"{"pence": 70000}"#).0, 200);
+    let pay = |id: &str, to: &str, pence: u64| {
+        let order = json!({"id": id, "from": "ann-1", "to": to, "pence": pence});
         assert_eq!(transactions.ask("POST", "/transactions", &order.to_string()).0, 202);
         transactions.until("GET", &format!("/transactions/{id}"), |_, body| body["status"] == "accepted");
     };
-    pay("t1", 10_000);
+    // Paying oneself earns nothing.
+    pay("t0", "ann-2", 20_000);
+    pay("t1", "ben-1", 10_000);
     // It comes when the bank is at work, and nobody is restarted for it.
     let nectar = service(directory, &bus, &script("nectar.lua"), &memory);
     nectar.until("GET", "/nectar/ann-1", |_, body| body["points"] == 1_000);
-    pay("t2", 2_500);
+    pay("t2", "ben-1", 2_500);
     nectar.until("GET", "/nectar/ann-1", |_, body| body["points"] == 750);
     accounts.until("GET", "/accounts/ann-1", |_, body| body["balance"] == 50_000 - 10_000 - 2_500 + 250);
-    pay("t3", 2_499);
+    pay("t3", "ben-1", 2_499);
     accounts.until("GET", "/accounts/ann-1", |_, body| body["balance"] == 35_251);
     assert_eq!(nectar.ask("GET", "/nectar/ann-1", "").1["points"], 750);
 }

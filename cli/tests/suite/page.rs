@@ -57,7 +57,7 @@ fn a_person_sees_what_becomes_of_everything_that_they_ask_for() {
         ada.submit("open", &[("name", "Holidays")]).await;
         ada.until("document.querySelector('[data-id=c101-holidays] .balance')").await;
 
-        // Accepted, and worth points; the money and the entry are there without a reload.
+        // Accepted; the money and the entry are there without a reload.
         ada.submit(
             "pay",
             &[("account", "c101-everyday"), ("to", "c101-holidays"), ("amount", "250"), ("reference", "for the sea")],
@@ -65,14 +65,12 @@ fn a_person_sees_what_becomes_of_everything_that_they_ask_for() {
         .await;
         ada.balance("c101-everyday", "£750.50").await;
         ada.balance("c101-holidays", "£250.00").await;
-        ada.until("document.querySelector('[data-id=c101-everyday] .points').textContent === '2,500 nectar points'")
-            .await;
         ada.until(
             "document.querySelector('.order[data-status=accepted] .title')?.textContent === '£250.00 to c101-holidays'",
         )
         .await;
-        // Points pay back a tenth.
-        ada.submit("pay", &[("account", "c101-everyday"), ("to", "c101-holidays"), ("amount", "50")]).await;
+        // Paying oneself earns nothing.
+        ada.submit("pay", &[("account", "c101-everyday"), ("to", "c101-holidays"), ("amount", "45")]).await;
         ada.balance("c101-everyday", "£705.50").await;
         // Rejected, and why.
         ada.submit("pay", &[("account", "c101-everyday"), ("to", "c101-holidays"), ("amount", "5000")]).await;
@@ -80,13 +78,13 @@ fn a_person_sees_what_becomes_of_everything_that_they_ask_for() {
         ada.submit("withdraw", &[("account", "c101-holidays"), ("amount", "999")]).await;
         ada.until("[...document.querySelectorAll('#deed-withdraw .wrong')].some(p => !p.hidden && p.textContent.includes('not enough'))").await;
         ada.submit("withdraw", &[("account", "c101-holidays"), ("amount", "0.50")]).await;
-        ada.balance("c101-holidays", "£299.50").await;
+        ada.balance("c101-holidays", "£294.50").await;
         ada.submit("pay", &[("account", "c101-everyday"), ("to", "nobody-at-all"), ("amount", "1")]).await;
         ada.until("[...document.querySelectorAll('.order .sentence')].some(p => p.textContent.includes('no account nobody-at-all'))").await;
         // What is no amount never leaves the page.
         ada.submit("deposit", &[("account", "c101-everyday"), ("amount", "lots")]).await;
         ada.until("document.querySelector('#deposit-amount').getAttribute('aria-invalid') === 'true'").await;
-        ada.until("document.querySelector('[data-f=total]').textContent === '£1,005.00'").await;
+        ada.until("document.querySelector('[data-f=total]').textContent === '£1,000.00'").await;
 
         ada.submit(
             "pay",
@@ -98,11 +96,10 @@ fn a_person_sees_what_becomes_of_everything_that_they_ask_for() {
         looks_right(&mut ada).await;
         reducers_are_pure(&mut ada).await;
 
-        // From a payment to what caused it, in the viewer.
-        let trail = ada.browser.eval("document.querySelector('.order[data-status=accepted] .trail').href").await;
-        ada.browser.go(trail.as_str().expect("an address")).await;
-        let graph = ada.browser.eval("document.querySelectorAll('.history li[data-p]').length").await;
-        assert!(graph.as_u64().is_some_and(|nodes| nodes >= 4), "ordered, accepted, debited, credited: {graph}");
+        let to_viewer = format!("[...document.querySelectorAll('[href^=\"{}\"]')]", demo.viewer.trim_end_matches('/'));
+        let links =
+            ada.browser.eval(&format!("{to_viewer}.map((link) => link.parentNode.textContent.slice(0, 17))")).await;
+        assert_eq!(links, json!(["Not for customers"]));
 
         // Out, and in again; not with another password.
         ada.browser.go(&demo.page).await;
@@ -278,14 +275,15 @@ fn two_people_pay_each_other_and_see_it_at_once_and_nothing_else_of_each_other()
         let demo = Demo::start(scratch.path(), &["--customers", "1"]);
         let mut ada = Person::with_account(first, &demo, "ada", "500").await;
         let mut bob = Person::with_account(second, &demo, "bob", "100").await;
-        ada.submit("pay", &[("to", "bob-everyday"), ("amount", "120"), ("reference", "rent")]).await;
+        ada.submit("pay", &[("to", "c102-everyday"), ("amount", "120"), ("reference", "rent")]).await;
         bob.balance("c102-everyday", "£220.00").await;
         ada.balance("c101-everyday", "£380.00").await;
+        ada.browser.shows("[data-id=c101-everyday] .points", "1,200 nectar points").await;
         bob.submit("pay", &[("to", "c101-everyday"), ("amount", "20")]).await;
         ada.balance("c101-everyday", "£400.00").await;
         bob.until("document.querySelector('.entry .title').textContent === 'To c101-everyday'").await;
         ada.until(
-            "[...document.querySelectorAll('.entry .title')].some(title => title.textContent === 'From c102-everyday')",
+            "[...document.querySelectorAll('.entry .title')].some(title => title.textContent === 'From bob (c102-everyday)')",
         )
         .await;
 
@@ -345,6 +343,7 @@ fn a_page_that_was_cut_off_is_told_what_it_missed_and_a_payment_sent_meanwhile_h
         )
         .await;
         ada.until("document.querySelector('[data-id=c101-everyday] .pending').textContent.includes('−£30.00')").await;
+        ada.browser.shows("#outcome[data-outcome=pending]", "£30.00 to c102-everyday: not sent").await;
         bob.browser.offline(true).await;
         bob.browser.frames().await;
         demo.restart();

@@ -7,7 +7,7 @@ use dacapo_bank::{
     ids::{AccountId, TransactionId, UserId},
     money::Pence,
 };
-use dacapo_core::{CorrelationId, Event, Position, Version};
+use dacapo_core::{Event, Position, Version};
 use serde::Serialize;
 
 use super::{ENTRIES_MAX, Payment, view::AccountView};
@@ -66,8 +66,9 @@ pub struct Entry {
     /// The idempotency key of the request that caused it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub request: Option<String>,
-    /// The correlation of its event.
-    pub correlation: CorrelationId,
+    /// The account that has paid, for a transfer that came in.
+    #[serde(skip)]
+    pub payer: Option<AccountId>,
 }
 
 /// The payload of a debit or credit.
@@ -115,7 +116,9 @@ impl Entry {
             reference: order.map_or_default(|order| order.reference.clone()),
             transaction,
             request,
-            correlation: event.correlation.clone(),
+            payer: order
+                .filter(|_| (why, direction) == (Why::Transfer, Direction::Credit))
+                .map(|order| order.from.clone()),
         }
     }
 }

@@ -77,6 +77,8 @@ pub struct Ledger {
 struct Customer {
     /// Whether the log has the user's `UserCreated`. An account may be opened for an id without one.
     is_created: bool,
+    /// `None` once the user is forgotten.
+    name: Option<String>,
     accounts: BTreeSet<AccountId>,
     /// Oldest first.
     payments: VecDeque<TransactionId>,
@@ -117,6 +119,20 @@ impl Ledger {
         self.accounts.get(account).is_some_and(|account| account.owner == *user)
     }
 
+    /// Whether the account's owner is forgotten.
+    pub(crate) fn is_closed(&self, account: &AccountId) -> bool {
+        self.accounts.get(account).is_some_and(|account| self.forgotten.contains(&account.owner))
+    }
+
+    /// Adds the payer's name to an entry that is about to be shown. Kept entries have none, so that it can be forgotten.
+    pub(crate) fn name_payer(&self, entry: &mut Entry) {
+        let Some(payer) = &entry.payer else { return };
+        let owner = self.accounts.get(payer).and_then(|account| self.users.get(&account.owner));
+        if let Some(name) = owner.and_then(|owner| owner.name.as_ref()) {
+            entry.title = format!("From {name} ({payer})");
+        }
+    }
+
     /// A payment, while it is remembered.
     pub(crate) fn payment(&self, id: &TransactionId) -> Option<&Payment> {
         self.orders.get(id)
@@ -133,8 +149,12 @@ impl Ledger {
             UserCreated::TYPE => self.on_user_created(event),
             FORGOTTEN => {
                 let Some(personal::Change::Forgotten(persons)) = personal::Change::of(event) else { return };
-                self.forgotten
-                    .extend(persons.iter().filter_map(|key| UserId::new(key.as_str().strip_prefix("user-")?).ok()));
+                for user in persons.iter().filter_map(|key| UserId::new(key.as_str().strip_prefix("user-")?).ok()) {
+                    if let Some(customer) = self.users.get_mut(&user) {
+                        customer.name = None;
+                    }
+                    self.forgotten.push(user);
+                }
             }
             AccountCreated::TYPE => self.on_account_created(event),
             PendingTransaction::TYPE => self.on_order(event),
@@ -162,8 +182,9 @@ impl Ledger {
 
     fn on_user_created(&mut self, event: &Event) {
         let id = event.key.as_str().strip_prefix("user-").and_then(|id| UserId::new(id).ok());
-        if let (Some(id), Ok(_)) = (id, UserCreated::read(event)) {
-            self.users.entry(id).or_default().is_created = true;
+        if let (Some(id), Ok(UserCreated { name, .. })) = (id, UserCreated::read(event)) {
+            let customer = self.users.entry(id).or_default();
+            (customer.is_created, customer.name) = (true, Some(name));
         }
     }
 
@@ -254,7 +275,11 @@ impl Ledger {
     pub(crate) fn view(&self, user: &UserId) -> View {
         let unknown = Customer::default();
         let customer = self.users.get(user).unwrap_or(&unknown);
-        let accounts = customer.accounts.iter().filter_map(|id| Some(self.accounts.get(id)?.view(id))).collect();
+        let mut accounts: Vec<_> =
+            customer.accounts.iter().filter_map(|id| Some(self.accounts.get(id)?.view(id))).collect();
+        for entry in accounts.iter_mut().flat_map(|account| &mut account.entries) {
+            self.name_payer(entry);
+        }
         let payments = customer.payments.iter().rev().filter_map(|id| self.orders.get(id)).cloned().collect();
         View { position: self.position, accounts, payments }
     }
@@ -265,7 +290,14 @@ impl Ledger {
         if after < customer.last_dropped.0 {
             return None;
         }
-        Some(customer.news.iter().filter(|(news, _)| news.position > after).map(|(news, _)| news.clone()).collect())
+        let mut all: Vec<_> =
+            customer.news.iter().map(|(news, _)| news).filter(|news| news.position > after).cloned().collect();
+        for news in &mut all {
+            if let Change::Entry { entry, .. } = &mut news.change {
+                self.name_payer(entry);
+            }
+        }
+        Some(all)
     }
 
     /// A user's *mark* is a running hash of all that user's changes. Two logs with different changes have different marks,

@@ -5,7 +5,7 @@ use dacapo_bank::{
     ids::{AccountId, TransactionId},
     money::Pence,
 };
-use dacapo_core::{CorrelationId, Event};
+use dacapo_core::Event;
 use serde::Serialize;
 
 use crate::outcome;
@@ -48,8 +48,6 @@ pub struct Payment {
     /// The idempotency key of the request that ordered it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub request: Option<String>,
-    /// The correlation of its events.
-    pub correlation: CorrelationId,
 }
 
 impl Payment {
@@ -66,7 +64,6 @@ impl Payment {
             reason: None,
             sentence: None,
             request,
-            correlation: event.correlation.clone(),
         }
     }
 

@@ -62,7 +62,7 @@ fn a_payment_is_pending_then_accepted_and_both_statements_name_the_other() {
     let (ada, bob) = (story.ledger.view(&user("ada")), story.ledger.view(&user("bob")));
     assert_eq!((ada.payments[0].status, ada.accounts[0].balance.get()), (Status::Accepted, 380));
     assert_eq!(ada.accounts[0].entries[0].title, "To bob-y");
-    assert_eq!((bob.accounts[0].balance.get(), bob.accounts[0].entries[0].title.as_str()), (120, "From ada-x"));
+    assert_eq!((bob.accounts[0].balance.get(), bob.accounts[0].entries[0].title.as_str()), (120, "From Ada (ada-x)"));
     assert_eq!(bob.accounts[0].entries[0].reference, "rent");
     assert_eq!(bob.payments, [], "an order is its payer's");
 }

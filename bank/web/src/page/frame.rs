@@ -14,6 +14,8 @@ pub(super) struct Head<'a> {
     pub(super) token: &'a str,
     /// The injected faults, with `--chaos`.
     pub(super) chaos: Option<&'a ChaosStatus>,
+    /// The URL of the operator's viewer.
+    pub(super) viewer: Option<&'a str>,
 }
 
 /// A whole page.
@@ -56,6 +58,10 @@ pub(super) fn page(title: &str, head: &Head<'_>, body: &Html) -> Html {
                 main #main tabindex="-1" { (body) }
                 footer.foot {
                     span { "A demonstration: the money is not real." }
+                    @if let Some(viewer) = head.viewer { p.operator {
+                        "Not for customers: " a #viewer href=(viewer) target="_blank" rel="noopener" { "the operator's viewer" }
+                        " shows everybody's accounts. A real bank lets only its staff in."
+                    } }
                 }
             }
         }

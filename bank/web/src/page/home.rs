@@ -15,6 +15,11 @@ use crate::{
     statement::Earlier,
 };
 
+/// What `bank/lua/nectar.lua` does.
+const NECTAR_RULES: &str = "A point is worth a penny. If you pay somebody £25 or more, and the account's points cover a tenth of \
+    it, they are spent and you get that tenth back. Otherwise a payment of £100 or more earns its tenth in points. Moving \
+    money between your own accounts neither earns nor spends any.";
+
 /// The data that the home page shows.
 pub(crate) struct Home<'a> {
     pub(crate) user: &'a User,
@@ -25,7 +30,7 @@ pub(crate) struct Home<'a> {
     pub(crate) earlier: Option<&'a Earlier>,
     /// The CSRF token of forms.
     pub(crate) token: &'a str,
-    /// The URL of the viewer, which shows what caused a payment.
+    /// The URL of the operator's viewer.
     pub(crate) viewer: Option<&'a str>,
     /// The outcome of the last form, for a page that runs without its script.
     pub(crate) outcome: Option<&'a Outcome>,
@@ -49,7 +54,7 @@ pub(crate) fn page(home: &Home<'_>) -> Html {
         div #outcome .outcome role="status" aria-live="polite" data-outcome=[home.outcome.map(Outcome::word)] {
             @if let Some(outcome) = home.outcome { (outcome.sentence()) }
         }
-        div #home .columns data-user=(home.user.id) data-account=[home.account] data-viewer=[home.viewer] data-empty=(is_empty) {
+        div #home .columns data-user=(home.user.id) data-account=[home.account] data-empty=(is_empty) {
             div.left {
                 section.sum aria-label="Total balance" {
                     h1 { "Welcome, " (home.user.name) }
@@ -70,18 +75,26 @@ pub(crate) fn page(home: &Home<'_>) -> Html {
                 section.card.orders aria-labelledby="orders-title" {
                     h2 #orders-title { "Payments and requests" }
                     ol #orders .list reversed aria-live="polite" {
-                        @for payment in &home.view.payments { (parts::order(Some(payment), home.viewer)) }
+                        @for payment in &home.view.payments { (parts::order(Some(payment))) }
                     }
                     p.hint data-when="no-orders" hidden[!home.view.payments.is_empty()] { "Your payments and requests appear here, with their outcome." }
+                }
+                section.card.nectar aria-labelledby="nectar-title" {
+                    h2 #nectar-title { "Nectar points" }
+                    p.hint { (NECTAR_RULES) }
                 }
             }
         }
         template #t-account { (parts::account(None, false)) }
-        template #t-entry { (parts::entry(None, home.viewer)) }
-        template #t-order { (parts::order(None, home.viewer)) }
+        template #t-entry { (parts::entry(None)) }
+        template #t-order { (parts::order(None)) }
         (shortcuts_dialog())
     };
-    frame::page("Accounts", &frame::Head { user: Some(home.user), token: home.token, chaos: home.chaos }, &body)
+    frame::page(
+        "Accounts",
+        &frame::Head { user: Some(home.user), token: home.token, chaos: home.chaos, viewer: home.viewer },
+        &body,
+    )
 }
 
 fn statement(home: &Home<'_>) -> Html {
@@ -102,7 +115,7 @@ fn statement(home: &Home<'_>) -> Html {
                     " " button.small type="button" data-do="copy" hidden { "Copy" } }
             }
             ol #entries .list reversed {
-                @for entry in entries { (parts::entry(Some(entry), home.viewer)) }
+                @for entry in entries { (parts::entry(Some(entry))) }
             }
             p.hint data-when="no-entries" hidden[current.is_none_or(|account| !account.entries.is_empty())] {
                 "Nothing has happened here yet. Pay something in."
@@ -134,7 +147,7 @@ fn action_forms(home: &Home<'_>) -> Html {
             (form(home, "pay", "Send money", &html! {
                 label for="pay-account" { "From" } (parts::dropdown("pay-account", &home.view.accounts, home.account))
                 label for="pay-to" { "To" }
-                input #pay-to name="to" value=[home.typed.get("pay-to")] required placeholder="bob-everyday" autocapitalize="none" spellcheck="false" autocomplete="off";
+                input #pay-to name="to" value=[home.typed.get("pay-to")] required placeholder="c102-everyday" autocapitalize="none" spellcheck="false" autocomplete="off";
                 (amount_input(home, "pay"))
                 label for="pay-reference" { "Reference" span.optional { " (optional)" } }
                 input #pay-reference name="reference" value=[home.typed.get("pay-reference")] maxlength=(REFERENCE_MAX) autocomplete="off";
@@ -150,7 +163,7 @@ fn action_forms(home: &Home<'_>) -> Html {
             (form(home, "open", "Open the account", &html! {
                 label for="open-name" { "Name" }
                 input #open-name name="name" value=[home.typed.get("open-name")] required maxlength="24" placeholder="Everyday" autocomplete="off";
-                p.hint { "Others will pay to " code { (home.user.name) "-" span data-f="slug" { "everyday" } } "." }
+                p.hint { "Others will pay to " code { (home.user.id) "-" span data-f="slug" { "everyday" } } "." }
             }))
         }
     }
@@ -183,7 +196,7 @@ fn shortcuts_dialog() -> Html {
             dl.keys {
                 @for (key, what) in [
                     ("p", "pay somebody"), ("d", "deposit"), ("w", "withdraw"), ("o", "open an account"),
-                    ("1–9", "choose an account"), ("y", "copy the account's name"), ("t", "light or dark"), ("?", "this list"),
+                    ("1–9", "choose an account"), ("y", "copy the account's id"), ("t", "light or dark"), ("?", "this list"),
                 ] {
                     dt { kbd { (key) } } dd { (what) }
                 }

@@ -3,7 +3,7 @@
 //! The script writes only into elements with `data-f`, which names their content.
 
 use dacapo_bank::ids::AccountId;
-use dacapo_core::{CorrelationId, WallTime, uri};
+use dacapo_core::WallTime;
 use dacapo_picture::{calendar, words};
 use maud::{Html, html};
 
@@ -12,28 +12,11 @@ use crate::{
     outcome::pounds,
 };
 
-/// The URL at which the viewer shows all events of a correlation.
-fn viewer_url(viewer: Option<&str>, correlation: Option<&CorrelationId>) -> Option<String> {
-    Some(format!("{}/correlation/{}", viewer?, uri::encoded(correlation?.as_str())))
-}
-
 /// A point in time. The script converts it to the reader's time zone.
 fn time(us: u64) -> Html {
     let text = calendar::show(WallTime(us));
     let (day, clock) = text.split_once('T').unwrap_or((&text, ""));
     html! { time data-f="time" datetime=(text) { (day) " " (clock.get(..5).unwrap_or_default()) } }
-}
-
-fn viewer_link(href: Option<&str>, what: &str) -> Html {
-    html! {
-        a.trail data-f="trail" href=[href] hidden[href.is_none()] target="_blank" rel="noopener"
-            aria-label={ "What caused this: " (what) } title="What caused this" {
-            svg width="16" height="16" viewBox="0 0 16 16" aria-hidden="true" {
-                circle cx="8" cy="3" r="2" {} circle cx="4" cy="13" r="2" {} circle cx="12" cy="13" r="2" {}
-                path d="M8 5v3M8 8L4.6 11M8 8l3.4 3" {}
-            }
-        }
-    }
 }
 
 /// The card of an account. With `None`, it is the script's template.
@@ -60,14 +43,13 @@ fn points_text(points: u64) -> String {
 }
 
 /// A line of a statement. With `None`, it is the script's template.
-pub(super) fn entry(entry: Option<&Entry>, viewer: Option<&str>) -> Html {
+pub(super) fn entry(entry: Option<&Entry>) -> Html {
     let tone = match entry.map(|entry| entry.direction) {
         Some(Direction::Credit) => "in",
         Some(Direction::Debit) => "out",
         None => "",
     };
     let title = entry.map_or("", |entry| &entry.title);
-    let trail = viewer_url(viewer, entry.map(|entry| &entry.correlation));
     html! {
         li.entry data-id=[entry.map(|entry| entry.position)] data-tone=(tone) {
             span.mark aria-hidden="true" {}
@@ -78,7 +60,6 @@ pub(super) fn entry(entry: Option<&Entry>, viewer: Option<&str>) -> Html {
             (time(entry.map_or(0, |entry| entry.time)))
             span.amount data-f="amount" { @if let Some(entry) = entry { (signed(entry)) } }
             span.holds { span.hidden { "balance " } span data-f="holds" { @if let Some(entry) = entry { (pounds(entry.balance)) } } }
-            (viewer_link(trail.as_deref(), title))
         }
     }
 }
@@ -89,7 +70,7 @@ fn signed(entry: &Entry) -> String {
 }
 
 /// A line in the list of payments and requests. With `None`, it is the script's template.
-pub(super) fn order(payment: Option<&Payment>, viewer: Option<&str>) -> Html {
+pub(super) fn order(payment: Option<&Payment>) -> Html {
     let status = match payment.map(|payment| payment.status) {
         Some(Status::Accepted) => "accepted",
         Some(Status::Rejected) => "rejected",
@@ -97,7 +78,6 @@ pub(super) fn order(payment: Option<&Payment>, viewer: Option<&str>) -> Html {
     };
     let title = payment.map_or_default(|payment| format!("{} to {}", pounds(payment.pence), payment.to));
     let sentence = payment.and_then(|payment| payment.sentence.as_deref());
-    let trail = viewer_url(viewer, payment.map(|payment| &payment.correlation));
     html! {
         li.order data-id=[payment.and_then(|payment| payment.request.as_deref()).or(payment.map(|payment| payment.id.as_str()))]
             data-status=(status) {
@@ -108,7 +88,6 @@ pub(super) fn order(payment: Option<&Payment>, viewer: Option<&str>) -> Html {
             }
             span.badge data-f="status" { (status) }
             (time(payment.map_or(0, |payment| payment.time)))
-            (viewer_link(trail.as_deref(), &title))
         }
     }
 }

@@ -28,7 +28,6 @@ pub(crate) fn page(welcome: &Welcome<'_>, chaos: Option<&ChaosStatus>) -> Html {
                 ul.plain {
                     li { "Open accounts, deposit money, pay each other: both sides see it at once." }
                     li { "Every payment is accepted or rejected, with the reason." }
-                    li { "For each payment, you can see what caused it." }
                 }
             }
             section.doors {
@@ -37,7 +36,7 @@ pub(crate) fn page(welcome: &Welcome<'_>, chaos: Option<&ChaosStatus>) -> Html {
             }
         }
     };
-    frame::page("Welcome", &frame::Head { user: None, token: welcome.token, chaos }, &body)
+    frame::page("Welcome", &frame::Head { user: None, token: welcome.token, chaos, viewer: None }, &body)
 }
 
 /// The form to sign up if `is_new`, or else the one to log in.
@@ -56,9 +55,9 @@ fn form(welcome: &Welcome<'_>, is_new: bool) -> Html {
                 aria-invalid=[wrong.map(|_| "true")];
             label for={ (id) "-password" } { "Password" }
             input id={ (id) "-password" } name="password" type="password" required minlength=[is_new.then_some("8")]
-                maxlength="200" autocomplete=(if is_new { "new-password" } else { "current-password" })
+                autocomplete=(if is_new { "new-password" } else { "current-password" })
                 aria-describedby=[is_new.then_some("new-hint")];
-            @if is_new { p #new-hint .hint { "At least 8 characters. Several words are a good password." } }
+            @if is_new { p #new-hint .hint { "From 8 to 200 characters. Several words are a good password." } }
             button.primary type="submit" { (title) }
         }
     }

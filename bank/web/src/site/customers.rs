@@ -1,12 +1,14 @@
 //! Gives customers numbers as ids. Ids become keys of the log, which cannot be forgotten, so only the vault knows which
 //! name has which id.
+//!
+//! Payments go to ids alone. A forgotten customer's name becomes free, so a name in an address could capture their payments.
 
 use std::{sync::atomic::Ordering, time::Duration};
 
-use dacapo_bank::ids::{AccountId, UserId};
+use dacapo_bank::ids::UserId;
 
 use super::Site;
-use crate::{actions::Fields, ledger::Ledger, typed, vault::VaultError};
+use crate::{ledger::Ledger, vault::VaultError};
 
 pub(super) const FIRST_NUMBER: u64 = 101;
 
@@ -45,19 +47,11 @@ impl Site {
         }
     }
 
-    /// Replaces owners' names by their ids in the fields that name accounts: `bob-purse` becomes `c102-purse`.
-    pub(super) async fn resolve_names(&self, fields: &Fields) -> Result<Fields, VaultError> {
-        let mut fields = fields.clone();
-        for (_, text) in fields.iter_mut().filter(|(name, _)| ["account", "to"].contains(&name.as_str())) {
-            let Ok(account) = AccountId::new(typed::account(text)) else { continue };
-            let Some((name, rest)) = account.as_str().split_once('-') else { continue };
-            let Some(owner) = self.vault.by_name(name).await? else { continue };
-            // An account that exists under the typed id is left as it is.
-            let exists = self.ledger.until(LEDGER_WAIT_MAX, |ledger| Some(ledger.account(&account).is_some())).await;
-            if exists != Some(true) {
-                *text = format!("{}-{rest}", owner.id);
-            }
-        }
-        Ok(fields)
+    /// Whether a name is the id of a customer, whom its holder could then pass for.
+    pub(super) async fn is_id_of_another(&self, name: &UserId) -> Result<bool, VaultError> {
+        Ok(match self.vault.by_id(name).await? {
+            Some(other) => other.name != name.as_str(),
+            None => self.ledger.until(LEDGER_WAIT_MAX, |ledger| Some(ledger.knows(name))).await == Some(true),
+        })
     }
 }

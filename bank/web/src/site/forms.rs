@@ -46,12 +46,8 @@ async fn handle_action(site: &Site, visitor: &Visitor, action: Action, fields: &
     };
     // A user with an account is in the log. Before opening one, the user may have to be created again, as after a restore.
     let user_exists = if action == Action::Open { login::ensure_in_log(site, &user.id).await } else { Ok(()) };
-    let resolved = match site.resolve_names(fields).await {
-        Ok(resolved) => resolved,
-        Err(error) => return responses::vault_failed(&error),
-    };
     let outcome = match user_exists {
-        Ok(()) => site.actions.act(action, &user.id, &resolved).await,
+        Ok(()) => site.actions.act(action, &user.id, fields).await,
         Err(sentence) => Outcome::rejected("user", sentence),
     };
     if visitor.wants_json {
@@ -60,7 +56,7 @@ async fn handle_action(site: &Site, visitor: &Visitor, action: Action, fields: &
     let typed = if matches!(outcome, Outcome::Rejected { .. }) { typed_values(action, fields) } else { Fields::new() };
     site.store_outcome(visitor, outcome, typed);
     // The account is put into a path only if it can be one of ours.
-    let account = resolved.get("account").filter(|id| dacapo_bank::ids::AccountId::new(id.as_str()).is_ok());
+    let account = fields.get("account").filter(|id| dacapo_bank::ids::AccountId::new(id.as_str()).is_ok());
     responses::redirect(&account.map_or_else(|| "/".to_owned(), |id| format!("/accounts/{id}")))
 }
 

@@ -131,8 +131,7 @@ async fn register(site: &Site, visitor: &Visitor, fields: &Fields) -> Result<Per
     // Repeating an unfinished sign-up checks that name's password, so it also counts as a log-in attempt.
     site.log_ins_of_name.take(name.as_str(), site.now()).map_err(LoginError::rate_limited)?;
     let taken = || LoginError::new(StatusCode::CONFLICT, format!("The name {name} is taken. Choose another one."));
-    // A name that equals another user's id could receive that user's payments.
-    if site.vault.by_id(&name).await?.is_some_and(|other| other.name != name.as_str()) {
+    if site.is_id_of_another(&name).await? {
         return Err(taken());
     }
     let busy = || LoginError::new(StatusCode::SERVICE_UNAVAILABLE, "The bank is not responding. Try again.");

@@ -52,7 +52,7 @@ const PENDING_OUTCOMES_MAX: usize = 10_000;
 /// How the site is set up.
 #[derive(Debug, Clone)]
 pub struct SiteConfig {
-    /// Where the viewer is, such as `http://127.0.0.1:7878`; payments link to it.
+    /// Where the operator's viewer is, such as `http://127.0.0.1:7878`. The footer links to it.
     pub viewer: Option<String>,
     /// The reports of injected faults, if fault injection is on.
     pub weather: Option<ChaosStatus>,
@@ -160,6 +160,8 @@ impl Site {
             .route("/bank.js", get(pages::script))
             .route("/healthz", get(pages::health))
             .fallback(pages::not_found)
+            // The address of a form stays in the browser after an error, and may be opened again.
+            .method_not_allowed_fallback(async || responses::redirect("/"))
             .layer(DefaultBodyLimit::max(BODY_BYTES_MAX))
             .layer(from_fn_with_state(Arc::clone(self), guard_request))
             .with_state(Arc::clone(self))

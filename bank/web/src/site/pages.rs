@@ -31,8 +31,6 @@ const LEDGER_WAIT_MAX: std::time::Duration = std::time::Duration::from_secs(5);
 #[derive(Serialize)]
 struct Init {
     user: UserSummary,
-    /// Where the viewer is.
-    viewer: Option<String>,
     weather: Option<Report>,
     #[serde(flatten)]
     view: View,
@@ -95,7 +93,7 @@ pub(super) async fn earlier(
         }
         Err(NoStatement::Unavailable) => responses::loading(visitor.wants_json),
         Err(NoStatement::TooOld) => {
-            let sentence = "These entries are too old for this page. The viewer shows all of them.";
+            let sentence = "These entries are too old for this page. Ask the bank for them.";
             responses::plain(StatusCode::NOT_FOUND, "Too long ago", sentence)
         }
     }
@@ -135,7 +133,6 @@ pub(super) async fn init(State(site): State<Arc<Site>>, visitor: Visitor) -> Res
     let Some((view, mark)) = site.ledger.until(LEDGER_WAIT_MAX, both).await else { return responses::loading(true) };
     let init = Init {
         user: UserSummary { id: user.id.clone(), name: user.name.clone() },
-        viewer: site.config.viewer.clone(),
         weather: site.config.weather.as_ref().map(crate::chaos::ChaosStatus::now),
         view,
         mark,

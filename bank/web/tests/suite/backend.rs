@@ -20,7 +20,7 @@ fn a_request_is_answered_with_its_outcome_and_takes_effect_once_however_often_it
         let (mut ada, mut bob) = (bank.visitor(), bank.visitor());
         ada.with_money("ada", "100").await;
         bob.with_money("bob", "0.01").await;
-        let pay = [("account", "c101-purse"), ("to", "bob-purse"), ("amount", "30"), ("reference", "rent")];
+        let pay = [("account", "c101-purse"), ("to", "c102-purse"), ("amount", "30"), ("reference", "rent")];
         for _ in 0..3 {
             let outcome = ada.ask("/pay", 7, &pay).await;
             assert_eq!(
@@ -294,7 +294,7 @@ fn what_people_type_is_taken_as_they_mean_it_or_refused_with_the_reason() {
         bob.with_money("bob", "0,99").await;
         assert_eq!((ada.balance().await, bob.balance().await), (100_000, 99));
         // A phone begins with a capital letter, and an office program makes a long dash.
-        let pay = [("account", "c101-purse"), ("to", " Bob\u{2013}purse "), ("amount", "12,50")];
+        let pay = [("account", "c101-purse"), ("to", " C102\u{2013}purse "), ("amount", "12,50")];
         let outcome = ada.ask("/pay", 70, &pay).await;
         assert_eq!(outcome["sentence"], "£12.50 sent to c102-purse.");
         let twofold =
@@ -356,15 +356,34 @@ fn a_customer_who_is_forgotten_has_no_name_in_the_log_and_no_session() {
         let (mut ada, mut bob) = (bank.visitor(), bank.visitor());
         ada.with_money("lovelace", "1").await;
         bob.with_money("bob", "5").await;
-        let pay = [("account", "bob-purse"), ("to", "lovelace-purse"), ("amount", "1")];
+        let pay = [("account", "c102-purse"), ("to", "c101-purse"), ("amount", "1")];
         assert_eq!(bob.ask("/pay", 7, &pay).await["outcome"], "accepted");
+
+        let back = [("account", "c101-purse"), ("to", "c102-purse"), ("amount", "1")];
+        assert_eq!(ada.ask("/pay", 7, &back).await["outcome"], "accepted");
+        timeout(PATIENCE, async { while !bob.get("/").await.body.contains("From lovelace (c101-purse)") {} })
+            .await
+            .unwrap();
 
         post("forgotten", json!({"persons": ["user-c101"]})).await;
         let log = format!("{:?}", bus.query(&Query::default()).await.unwrap().events);
         assert!(!log.contains("lovelace") && log.contains("bob"), "{log}");
         timeout(PATIENCE, async { while ada.get("/init").await.status != StatusCode::UNAUTHORIZED {} }).await.unwrap();
-        assert_eq!(bob.balance().await, 400);
+        assert!(!bob.get("/").await.body.contains("lovelace"));
+        assert_eq!(bob.ask("/pay", 7, &pay).await["outcome"], "accepted", "a repeat has its first outcome");
+        assert_eq!(bob.ask("/pay", 8, &pay).await["outcome"], "rejected");
+        assert_eq!(bob.balance().await, 500);
         ada.sign_up("lovelace").await;
         assert_eq!(ada.get("/init").await.json()["user"]["id"], "c103", "the name is free, the number is not");
+        assert_eq!(ada.ask("/open", 1, &[("name", "Purse")]).await["outcome"], "accepted");
+        let by_name = [("account", "c102-purse"), ("to", "lovelace-purse"), ("amount", "1")];
+        assert_eq!(bob.ask("/pay", 9, &by_name).await["outcome"], "rejected", "a name captures no payment");
+        let mut eve = bank.visitor();
+        eve.get("/").await;
+        assert_eq!(
+            eve.post("/sign-up", &[("name", "c101"), ("password", PASSWORD)]).await.status,
+            StatusCode::CONFLICT
+        );
+        assert_eq!(eve.get("/log-in").await.status, StatusCode::SEE_OTHER);
     });
 }

@@ -60,7 +60,7 @@ fn the_viewer_answers_in_the_words_of_the_bank() {
         lou.balance("c102-gold", "£131.00").await;
 
         let browser = &mut ada.browser;
-        let viewer = text(browser, "document.querySelector('#home').dataset.viewer").await;
+        let viewer = demo.viewer.trim_end_matches('/');
         for width in WIDTHS {
             browser.look(width, 900, false).await;
             browser.go(&format!("{viewer}/events")).await;
@@ -167,6 +167,10 @@ fn a_search_goes_on_until_its_page_is_full_and_the_viewer_is_quiet_in_the_termin
             search(&mut browser, "needle-0.").await;
             browser.until(r"/^1 event on this page; ([\d,]+) of \1 were searched.$/.test(document.querySelector('#searched').textContent)").await;
         }
+
+        let file = "fetch(document.querySelector('a[download]').href).then((file) => file.text())";
+        search(&mut browser, "needle").await;
+        assert_eq!(text(&mut browser, file).await.lines().count(), 100, "the download has all matches");
 
         let order = json!({"from": "nobody-a", "to": "nobody-b", "pence": 1});
         bus.publish(event("x", "PendingTransaction", "trans-x", &order)).await.expect("is taken");

@@ -225,11 +225,12 @@ impl Visitor {
         self.get("/").await;
     }
 
-    /// Signs up, opens `NAME-purse`, and pays in so many pounds.
+    /// Signs up, opens `ID-purse`, and pays in so many pounds.
     pub(crate) async fn with_money(&mut self, name: &str, pounds: &str) {
         self.sign_up(name).await;
         assert_eq!(self.ask("/open", 1, &[("name", "Purse")]).await["outcome"], "accepted");
-        let deposit = [("account", &*format!("{name}-purse")), ("amount", pounds)];
+        let init = self.get("/init").await.json();
+        let deposit = [("account", init["accounts"][0]["id"].as_str().expect("an id")), ("amount", pounds)];
         assert_eq!(self.ask("/deposit", 2, &deposit).await["outcome"], "accepted");
     }
 
