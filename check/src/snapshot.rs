@@ -134,7 +134,7 @@ impl<'a> Snapshot<'a> {
     }
 
     /// All violated or all stuck ids of a declaration, the oldest first.
-    pub(crate) fn list_ids(&self, declaration: usize, state: State) -> Result<Vec<ListedId>, Error> {
+    pub fn list_ids(&self, declaration: usize, state: State) -> Result<Vec<ListedId>, Error> {
         let mut ids =
             self.cache.prepare(&format!("SELECT id, position, NULL {IN_STATE} ORDER BY since, position, id"))?;
         let listed = ids.query_map(self.bounds(declaration, state), |row| {

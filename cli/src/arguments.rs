@@ -490,7 +490,7 @@ pub(crate) struct ExportArguments {
     /// Write the map of types in place of the events, as .html, .svg or .dot
     #[arg(long)]
     pub(crate) map: bool,
-    /// For .json and --map: use the workflows that this Lua file declares [default: invariants.lua, if it exists]
+    /// Use the workflows and invariants that this Lua file declares [default: invariants.lua, if it exists]
     #[arg(long, value_name = "FILE")]
     pub(crate) invariants: Option<PathBuf>,
     /// For .json: mark the variants that this campaign has reached; repeatable [default: .dacapo/variants.json, if it exists]

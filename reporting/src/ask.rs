@@ -1,6 +1,7 @@
 //! A request to the viewer: path and query parameters.
 
-use dacapo_core::uri::{decoded, decoded_field};
+use dacapo_core::uri::decoded_field;
+use dacapo_picture::segment;
 
 /// The path and query parameters of a request.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -15,7 +16,7 @@ impl Ask {
     /// Parses a target such as `/event/e-1?x=y`. Returns `None` if it is not UTF-8 after percent-decoding.
     pub fn parse(target: &str) -> Option<Self> {
         let (path, query) = target.split_once('?').unwrap_or((target, ""));
-        let path = path.split('/').filter(|part| !part.is_empty()).map(decoded);
+        let path = path.split('/').filter(|part| !part.is_empty()).map(segment::decoded);
         let parameters = query.split('&').filter(|part| !part.is_empty()).map(|part| {
             let (name, value) = part.split_once('=').unwrap_or((part, ""));
             Some((decoded_field(name)?, decoded_field(value)?))

@@ -3,7 +3,8 @@
 //! A *match* is an event that puts its correlation on a list. Correlations are ordered by their newest match.
 //!
 //! * Every event matches the list of all, except those that the bus records without a cause, such as an instance leaving.
-//! * An event has *failed* if a service is parked at it or retries it now, or if it records a skip or a refused timer.
+//! * An event has *failed* if a service is parked at it or retries it now, if it records a skip or a refused timer, or if it
+//!   has broken a declared rule.
 //! * An event is *unfinished* if a service takes it and is not done with it, or if it has set a timer that waits.
 //!
 //! The last two are found however old they are: from the lanes that are behind, the services' frontiers, and the indexes
@@ -65,12 +66,13 @@ pub(crate) struct Listing {
     pub(crate) is_partial: bool,
 }
 
-/// The correlations whose newest match lies before a position, newest first.
+/// The correlations whose newest match lies before a position, newest first. `breaking` are the events that have broken a rule.
 pub(crate) fn list(
     log: &mut Log,
     standing: &Standing,
     which: ListKind,
     before: Option<Position>,
+    breaking: BTreeSet<Position>,
 ) -> Result<Listing, StoreError> {
     let before = before.filter(|before| *before <= standing.end);
     Search {
@@ -78,6 +80,7 @@ pub(crate) fn list(
         standing,
         which,
         before,
+        breaking,
         timers: BTreeSet::new(),
         candidates: BTreeMap::new(),
         horizon: None,
@@ -91,6 +94,7 @@ struct Search<'a> {
     standing: &'a Standing,
     which: ListKind,
     before: Option<Position>,
+    breaking: BTreeSet<Position>,
     /// The positions of the events that set the timers that are waiting.
     timers: BTreeSet<Position>,
     candidates: BTreeMap<Position, Arc<Event>>,
@@ -123,6 +127,7 @@ impl Search<'_> {
             ListKind::Failed => {
                 self.read_log(SKIPS.into_iter().chain([timer::FAILED]).map(EventType::of).collect(), Position::ZERO)?;
                 self.read_lanes()?;
+                self.read_breaking()?;
             }
             ListKind::Unfinished => {
                 for service in self.standing.services.iter().filter(|service| !service.types.is_empty()) {
@@ -177,6 +182,16 @@ impl Search<'_> {
         Ok(())
     }
 
+    /// Adds as candidates the newest events that have broken a rule.
+    fn read_breaking(&mut self) -> Result<(), StoreError> {
+        let mut newest_first = self.breaking.range(..self.before.unwrap_or(Position(u64::MAX))).rev();
+        for position in newest_first.by_ref().take(EVENTS_MAX) {
+            self.candidates.extend(self.log.at(*position)?.map(|event| (*position, event)));
+        }
+        self.horizon = self.horizon.max(newest_first.next().map(|unread| unread.next()));
+        Ok(())
+    }
+
     /// Adds as candidates the events that set the timers that are due first.
     fn read_timers(&mut self) -> Result<(), StoreError> {
         let page = self.log.reader().read(&NextTimers::read(TIMER_TIME_MAX, PAGE_EVENTS_MAX))?;
@@ -196,6 +211,7 @@ impl Search<'_> {
         } else {
             let obstacles = Obstacles::of_services(self.log.store(), self.standing, &events)?;
             events.retain(|event| match obstacles.at(event) {
+                _ if self.breaking.contains(&event.position) => true,
                 Some(obstacle) if self.which == ListKind::Failed => obstacle.progress.has_failed(),
                 Some(obstacle) => obstacle.progress.is_open(),
                 None => self.timers.contains(&event.position),

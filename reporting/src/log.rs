@@ -167,7 +167,8 @@ impl Log {
     }
 
     /// Sets the monitor that judges this store.
-    pub(crate) fn with_monitor(self, monitor: Option<Arc<Monitor>>) -> Self {
+    #[must_use]
+    pub fn with_monitor(self, monitor: Option<Arc<Monitor>>) -> Self {
         Self { monitor, ..self }
     }
 
@@ -336,19 +337,6 @@ impl Log {
         };
         let outcomes = self.outcomes(&events, &standing)?;
         Ok(Found { events, outcomes, older, newer, looked_at: scanned, gave_up, end: standing.end })
-    }
-
-    /// Returns the matching events after a position, oldest first, and the position from which a follower continues.
-    pub fn since(
-        &mut self,
-        filter: &Filter,
-        after: Position,
-        limit: usize,
-    ) -> Result<(Vec<Arc<Event>>, Position), LogError> {
-        let filter = self.ready(filter)?;
-        let answer = self.ask(&Query { cursor: Some(after), limit, ..Query::default() })?;
-        let reached = answer.events.last().map_or(after, |event| event.position);
-        Ok((self.wanted(&filter, answer.events)?, reached))
     }
 
     /// An event by its id.

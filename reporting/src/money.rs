@@ -1,8 +1,9 @@
 //! Tracing money: where the money of an account went, or where it came from.
 //!
 //! Forwards, the traced money is assumed to leave each account first, so the amount shown for a transfer is an upper
-//! bound. Backwards, every earlier transfer into an account is included. The number of events is limited in both
-//! directions.
+//! bound. Backwards, every earlier transfer into an account is included.
+//!
+//! The events of all accounts are visited in the order of the log. So a trace that stops at its limit is complete up to there.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -10,17 +11,15 @@ use std::{
 };
 
 use dacapo_core::{
-    Event, Position,
+    Event, Key, Position,
     store::{Query, StoreError},
 };
 use dacapo_picture::declared::{Declared, Flow};
 
 use crate::log::Log;
 
-/// One search reads about this many events at most.
-pub(crate) const EVENTS_MAX: usize = 3_000;
-/// At most this many events of one account are read.
-const PER_ACCOUNT: usize = 500;
+/// How many events of one account are read at once.
+const ACCOUNT_PAGE: usize = 50;
 /// At most this many effects of one cause are searched for the transfer.
 pub(crate) const SIBLINGS_MAX: usize = 64;
 
@@ -60,16 +59,24 @@ pub(crate) struct Move {
 pub(crate) struct Trail {
     /// In order of position.
     pub(crate) moves: Vec<Move>,
-    /// The search reached a limit, so the trail may be incomplete.
-    pub(crate) gave_up: bool,
+    /// The first position that was not visited, if the search has reached its limit.
+    pub(crate) stopped_at: Option<Position>,
+    /// The accounts that have events from there on.
+    unread: BTreeSet<String>,
 }
 
-/// Traces money from `start` in the given direction.
-pub(crate) fn follow(log: &mut Log, declared: &Declared, start: &Start, way: Way) -> Result<Trail, StoreError> {
+/// Traces money from `start` in the given direction. It stops when it has read `limit` events.
+pub(crate) fn follow(
+    log: &mut Log,
+    declared: &Declared,
+    start: &Start,
+    way: Way,
+    limit: usize,
+) -> Result<Trail, StoreError> {
     let mut search = Search::new(log, declared, way);
     search.add_account(&start.account, start.at)?;
     search.traced.insert(start.account.clone(), start.amount.unwrap_or(u64::MAX));
-    search.finish()
+    search.finish(limit)
 }
 
 /// Follows the money of these payments forwards. They are part of the trail.
@@ -77,11 +84,12 @@ pub(crate) fn follow_payments(
     log: &mut Log,
     declared: &Declared,
     payments: &[Arc<Event>],
+    limit: usize,
 ) -> Result<Trail, StoreError> {
     let mut search = Search::new(log, declared, Way::Forwards);
     search.starts = payments.iter().map(|event| event.position).collect();
     search.queue = payments.iter().map(|event| (event.position.0, Arc::clone(event))).collect();
-    search.finish()
+    search.finish(limit)
 }
 
 /// Returns the money that an event moves or books, with the event that names both accounts: this one, its cause, or a
@@ -131,6 +139,8 @@ pub(crate) struct Whereabouts {
     pub(crate) outside: i128,
     /// What has left an account without a transfer that names a destination.
     pub(crate) unknown: i128,
+    /// What was in accounts whose later events were not read.
+    pub(crate) untraced: i128,
 }
 
 impl Whereabouts {
@@ -150,9 +160,13 @@ impl Whereabouts {
                 None => whereabouts.unknown += traced,
             }
         }
-        whereabouts
-            .accounts
-            .extend(held.into_iter().filter(|(_, rest)| *rest > 0).map(|(name, rest)| (name.clone(), rest)));
+        for (account, rest) in held.into_iter().filter(|(_, rest)| *rest > 0) {
+            if trail.unread.contains(account) {
+                whereabouts.untraced += rest;
+            } else {
+                whereabouts.accounts.push((account.clone(), rest));
+            }
+        }
         whereabouts.accounts.sort_by_key(|(_, rest)| -rest);
         whereabouts
     }
@@ -168,6 +182,8 @@ struct Search<'a> {
     starts: BTreeSet<Position>,
     /// The accounts whose events have been queued.
     reached: BTreeSet<String>,
+    /// The last queued event of each account that has more.
+    page_ends: BTreeSet<Position>,
     /// How much of the traced money each account holds.
     traced: BTreeMap<String, u64>,
     scanned: usize,
@@ -176,14 +192,22 @@ struct Search<'a> {
 
 impl<'a> Search<'a> {
     fn new(log: &'a mut Log, declared: &'a Declared, direction: Way) -> Self {
-        let (queue, starts, reached, traced, trail) = Default::default();
-        Self { log, declared, direction, queue, starts, reached, traced, scanned: 0, trail }
+        let (queue, starts, reached, page_ends, traced, trail) = Default::default();
+        Self { log, declared, direction, queue, starts, reached, page_ends, traced, scanned: 0, trail }
     }
 
-    fn finish(mut self) -> Result<Trail, StoreError> {
-        while let Some((_, event)) = self.queue.pop_first() {
+    fn finish(mut self, limit: usize) -> Result<Trail, StoreError> {
+        while self.scanned < limit
+            && let Some((_, event)) = self.queue.pop_first()
+        {
+            if self.page_ends.remove(&event.position) {
+                self.queue_page(&event.key, event.position)?;
+            }
             self.visit(&event)?;
         }
+        self.trail.stopped_at = self.queue.values().next().map(|event| event.position);
+        let unread = self.queue.values().filter_map(|event| self.declared.account(&event.key));
+        self.trail.unread = unread.map(str::to_owned).collect();
         self.trail.moves.sort_by_key(|one| one.event.position);
         self.trail.moves.dedup_by_key(|one| one.event.position);
         Ok(self.trail)
@@ -194,11 +218,17 @@ impl<'a> Search<'a> {
         if !self.reached.insert(account.to_owned()) {
             return Ok(());
         }
-        let Some(key) = self.declared.key(account) else { return Ok(()) };
+        self.declared.key(account).map_or(Ok(()), |key| self.queue_page(&key, at))
+    }
+
+    fn queue_page(&mut self, key: &Key, at: Position) -> Result<(), StoreError> {
         let backwards = self.direction == Way::Backwards;
-        let (events, more) = self.log.on_key(&key, at, backwards, PER_ACCOUNT)?;
+        let (events, more) = self.log.on_key(key, at, backwards, ACCOUNT_PAGE)?;
         self.scanned += events.len();
-        self.trail.gave_up |= more || self.scanned > EVENTS_MAX;
+        if more {
+            let positions = events.iter().map(|event| event.position);
+            self.page_ends.extend(if backwards { positions.min() } else { positions.max() });
+        }
         for event in events {
             let order = if backwards { u64::MAX - event.position.0 } else { event.position.0 };
             self.queue.insert(order, event);
@@ -236,11 +266,7 @@ impl<'a> Search<'a> {
                 let held = self.traced.entry(next.clone()).or_default();
                 *held = held.saturating_add(traced);
             }
-            if self.scanned < EVENTS_MAX {
-                self.add_account(&next, event.position)?;
-            } else {
-                self.trail.gave_up |= !self.reached.contains(&next);
-            }
+            self.add_account(&next, event.position)?;
         }
         self.trail.moves.push(Move { event: moved, flow, traced });
         Ok(())

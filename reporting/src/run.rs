@@ -39,7 +39,7 @@ pub fn judge(run: &Run, declarations: Declarations) -> Result<(), dacapo_check::
 }
 
 /// Opens the log of a run with its verdicts and its violation. Without usable verdicts, its workflows are guessed.
-pub(crate) fn judged_log(run: &Run) -> Result<Log, StoreError> {
+pub fn judged_log(run: &Run) -> Result<Log, StoreError> {
     let mut times = run.records.iter().filter_map(|record| match &record.what {
         What::CommitDurable { commit } => Some((record.at.0, commit.events.last()?.time.0)),
         _ => None,

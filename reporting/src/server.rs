@@ -4,7 +4,6 @@
 //! IP address, `localhost` nor a name that was allowed are refused, to protect against DNS rebinding.
 
 use std::{
-    convert::Infallible,
     future::pending,
     io,
     panic::{AssertUnwindSafe, catch_unwind},
@@ -15,31 +14,25 @@ use std::{
 
 use axum::{
     Router,
+    body::Body,
     extract::{Request, State},
     http::{HeaderName, HeaderValue, Method, StatusCode, header},
-    response::{
-        IntoResponse, Response,
-        sse::{Event, KeepAlive, Sse},
-    },
+    response::{IntoResponse, Response},
 };
 use dacapo_backends::server::names;
 use dacapo_check::Monitor;
-use dacapo_core::{Position, store::StoreError};
+use dacapo_core::store::StoreError;
 use dacapo_http::Deadlines;
-use futures_util::stream;
+use futures_util::{StreamExt as _, stream};
 use hyper_util::service::TowerToHyperService;
 pub use names::is_own_page;
-use tokio::{
-    net::TcpListener,
-    sync::{OwnedSemaphorePermit, Semaphore, oneshot},
-    time::sleep,
-};
+use tokio::{net::TcpListener, sync::oneshot};
 
 use crate::{
     ask::Ask,
     code::Services,
     forgery::Scan,
-    site::{Kind, Live, Reply, RunningBus, Shown, Site},
+    site::{Kind, Reply, RunningBus, Shown, Site},
     workflows::Campaigns,
 };
 
@@ -47,13 +40,9 @@ use crate::{
 const THREADS: usize = 2;
 /// The layout library recurses once for each drawn node, of which there are at most 2,000.
 const STACK_BYTES: usize = 16 << 20;
-/// How many pages may show live events; each reads the store twice per second.
-const FOLLOWERS_MAX: usize = 64;
 /// Further connections are closed at once. A browser opens six.
 const CONNECTIONS_MAX: usize = 512;
 const DEADLINES: Deadlines = Deadlines { headers: Duration::from_secs(10), reading: Some(Duration::from_secs(30)) };
-/// How often the store is checked for new events.
-const LIVE_EVERY: Duration = Duration::from_millis(500);
 /// The content security policy: nothing from other origins, nothing inline, no frames.
 const POLICY: &str = "default-src 'none'; style-src 'self'; script-src 'self'; img-src 'self' data:; connect-src 'self'; \
                       form-action 'self'; base-uri 'none'; frame-ancestors 'none'";
@@ -69,17 +58,29 @@ pub enum ViewError {
     Io(#[from] io::Error),
 }
 
-enum Job {
-    Page(Ask, oneshot::Sender<Reply>),
-    Live(Ask, Position, oneshot::Sender<Option<Live>>),
-}
+/// The extension of a request that comes from a session. Its page gets a button that ends the session.
+#[derive(Debug, Clone, Copy)]
+pub struct BrowserSession;
+
+/// Where that button posts to.
+pub const SIGN_OUT: &str = "/sign-out";
+
+struct Job(Ask, oneshot::Sender<Reply>);
 
 /// The state that all request handlers share.
 #[derive(Clone)]
 struct ViewerState {
     jobs: mpsc::Sender<Job>,
     hosts: Arc<[String]>,
-    followers: Arc<Semaphore>,
+}
+
+impl ViewerState {
+    /// Lets a thread answer. Returns `None` if it has panicked.
+    async fn answer(&self, ask: Ask) -> Option<Reply> {
+        let (reply, receiver) = oneshot::channel();
+        self.jobs.send(Job(ask, reply)).ok()?;
+        receiver.await.ok()
+    }
 }
 
 /// Builds the routes.
@@ -112,7 +113,7 @@ pub fn router(
             .stack_size(STACK_BYTES)
             .spawn(move || run_jobs(&mut site, &queue))?;
     }
-    let state = ViewerState { jobs, hosts: hosts.into(), followers: Arc::new(Semaphore::new(FOLLOWERS_MAX)) };
+    let state = ViewerState { jobs, hosts: hosts.into() };
     Ok(Router::new().fallback(handle).with_state(state))
 }
 
@@ -131,12 +132,9 @@ pub async fn serve(listener: TcpListener, routes: Router) -> Result<(), ViewErro
 /// Runs jobs until all senders are gone. The client of a job may have disconnected meanwhile.
 fn run_jobs(site: &mut Site, queue: &Mutex<mpsc::Receiver<Job>>) {
     loop {
-        let Ok(job) = queue.lock().unwrap_or_else(PoisonError::into_inner).recv() else { return };
+        let Ok(Job(ask, reply)) = queue.lock().unwrap_or_else(PoisonError::into_inner).recv() else { return };
         // A bug in one page must not kill the thread for all others. The panic is printed, and the request gets a 500.
-        drop(catch_unwind(AssertUnwindSafe(|| match job {
-            Job::Page(ask, reply) => drop(reply.send(site.answer(&ask))),
-            Job::Live(ask, after, reply) => drop(reply.send(site.live(&ask, after).ok())),
-        })));
+        drop(catch_unwind(AssertUnwindSafe(|| drop(reply.send(site.answer(&ask))))));
     }
 }
 
@@ -153,18 +151,17 @@ async fn handle(State(state): State<ViewerState>, request: Request) -> Response 
     let Some(ask) = Ask::parse(target) else {
         return guarded((StatusCode::BAD_REQUEST, "the URL is not valid UTF-8\n").into_response());
     };
-    if ask.path == ["live"] {
-        return guarded(stream_rows(state, ask));
+    let (path, is_signed_in) =
+        (request.uri().path().to_owned(), request.extensions().get::<BrowserSession>().is_some());
+    let Some(mut reply) = state.answer(ask).await else {
+        let failure = "this page has met a bug in the viewer; see its output\n";
+        return guarded((StatusCode::INTERNAL_SERVER_ERROR, failure).into_response());
+    };
+    if is_signed_in && reply.kind == Kind::Html {
+        let form = maud::html! { form #sign-out method="post" action=(SIGN_OUT) { button { "Sign out" } } };
+        reply.body = reply.body.replacen("</header>", &(form.into_string() + "</header>"), 1);
     }
-    let (reply, receiver) = oneshot::channel();
-    let sent = state.jobs.send(Job::Page(ask, reply));
-    match (sent, receiver.await) {
-        (Ok(()), Ok(reply)) => guarded(to_response(make_relative(reply, request.uri().path()))),
-        _ => guarded(
-            (StatusCode::INTERNAL_SERVER_ERROR, "this page has met a bug in the viewer; see its output\n")
-                .into_response(),
-        ),
-    }
+    guarded(to_response(state, make_relative(reply, &path)))
 }
 
 /// Whether a `Host` is allowed: an IP address, `localhost`, or one of `hosts`.
@@ -182,21 +179,20 @@ fn make_relative(mut reply: Reply, path: &str) -> Reply {
     };
     reply.location = reply.location.map(|location| location.replacen('/', &root, 1));
     if reply.kind == Kind::Html {
-        reply.body = rebase_links(&root, reply.body);
+        for attribute in ["href", "src", "action"] {
+            reply.body = reply.body.replace(&format!(" {attribute}=\"/"), &format!(" {attribute}=\"{root}"));
+        }
     }
     reply
 }
 
-fn rebase_links(root: &str, mut markup: String) -> String {
-    for attribute in ["href", "src", "action"] {
-        markup = markup.replace(&format!(" {attribute}=\"/"), &format!(" {attribute}=\"{root}"));
-    }
-    markup
-}
-
-fn to_response(reply: Reply) -> Response {
+fn to_response(state: ViewerState, reply: Reply) -> Response {
     let status = StatusCode::from_u16(reply.status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
-    let mut response = (status, [(header::CONTENT_TYPE, reply.kind.media_type())], reply.body).into_response();
+    let body = match reply.rest {
+        Some(rest) => in_pieces(state, reply.body, rest),
+        None => Body::from(reply.body),
+    };
+    let mut response = (status, [(header::CONTENT_TYPE, reply.kind.media_type())], body).into_response();
     if let Some(location) = reply.location.and_then(|location| HeaderValue::from_bytes(location.as_bytes()).ok()) {
         response.headers_mut().insert(header::LOCATION, location);
     }
@@ -221,48 +217,17 @@ pub fn guarded(mut response: Response) -> Response {
     response
 }
 
-/// Streams new rows of the event table as server-sent events, until the page is closed.
-fn stream_rows(state: ViewerState, ask: Ask) -> Response {
-    let Ok(permit) = Arc::clone(&state.followers).try_acquire_owned() else {
-        return (StatusCode::SERVICE_UNAVAILABLE, "too many pages show live events; close some\n").into_response();
-    };
-    let after = Position(ask.get("after").and_then(|text| text.parse().ok()).unwrap_or(0));
-    let begin = Follower { state, ask, after, _permit: permit };
-    let rows = stream::unfold(begin, |mut following| async move {
-        let live = following.next().await?;
-        following.after = live.reached;
-        // A payload may contain a carriage return as white space, which a server-sent event cannot carry.
-        let data = rebase_links("./", live.rows.concat()).replace('\r', " ");
-        let event = Event::default().event("rows").id(live.reached.to_string()).data(data);
-        Some((Ok::<_, Infallible>(event), following))
-    });
-    Sse::new(rows).keep_alive(KeepAlive::default()).into_response()
-}
-
-struct Follower {
-    state: ViewerState,
-    ask: Ask,
-    after: Position,
-    _permit: OwnedSemaphorePermit,
-}
-
-impl Follower {
-    /// Waits for new rows. Returns `None` when the store can no longer be read.
-    async fn next(&mut self) -> Option<Live> {
-        loop {
-            let (reply, receiver) = oneshot::channel();
-            self.state.jobs.send(Job::Live(self.ask.clone(), self.after, reply)).ok()?;
-            let live = receiver.await.ok()??;
-            if !live.rows.is_empty() {
-                return Some(live);
-            }
-            let idle = live.reached == self.after;
-            self.after = live.reached;
-            if idle {
-                sleep(LIVE_EVERY).await;
-            }
+/// Reads each further piece of a file when the client has taken the last. An error breaks the connection, so that a part of
+/// the file never looks whole.
+fn in_pieces(state: ViewerState, first: String, rest: Ask) -> Body {
+    let others = stream::try_unfold((state, Some(rest)), |(state, rest)| async move {
+        let Some(ask) = rest else { return Ok(None) };
+        match state.answer(ask).await {
+            Some(Reply { status: 200, body, rest, .. }) => Ok(Some((body, (state, rest)))),
+            _ => Err(io::Error::other("the store cannot be read any more")),
         }
-    }
+    });
+    Body::from_stream(stream::iter([Ok(first)]).chain(others))
 }
 
 #[cfg(test)]

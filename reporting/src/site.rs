@@ -14,7 +14,7 @@ use dacapo_check::Monitor;
 use dacapo_core::{CorrelationId, Event, EventType, Position, store::StoreError, uri::encoded};
 use dacapo_picture::{
     declared::Declared,
-    frame::{SCRIPT, STYLE, without_direction_marks},
+    frame::{SCRIPT, STYLE},
     run::{self, Manifest, Run, RunError},
 };
 use maud::{Html, html};
@@ -23,12 +23,12 @@ use crate::{
     ask::Ask,
     code::Services,
     export,
-    filter::Filter,
     forgery::Scan,
-    log::{BeyondEnd, Log, LogError},
+    log::{Log, LogError},
     page::{
-        self, PageContext, PageError, event_table,
+        self, PageContext, PageError,
         frame::{self, Head, Here},
+        violations::judged_graph,
         workflows::one::{self, Sources},
     },
     workflows::Campaigns,
@@ -115,6 +115,8 @@ pub struct Reply {
     pub body: String,
     /// The target of a redirect.
     pub location: Option<String>,
+    /// The request whose body continues this one, for a file of any size.
+    pub rest: Option<Ask>,
 }
 
 impl Reply {
@@ -125,7 +127,7 @@ impl Reply {
 
     /// A response with any kind of body.
     pub(crate) fn of(kind: Kind, body: String) -> Self {
-        Self { status: 200, kind, body, location: None }
+        Self { status: 200, kind, body, location: None, rest: None }
     }
 
     pub(crate) fn redirect(location: String) -> Self {
@@ -133,17 +135,6 @@ impl Reply {
     }
 }
 
-/// New rows of the table.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Live {
-    /// As HTML, oldest first.
-    pub rows: Vec<String>,
-    /// The log has been scanned up to this position.
-    pub reached: Position,
-}
-
-/// At most this many new rows are returned at once.
-const LIVE_ROWS_MAX: usize = 200;
 /// At most this many runs are cached in memory.
 const CACHED_RUNS_MAX: usize = 4;
 
@@ -334,20 +325,6 @@ impl Site {
         let other = Arc::clone(&self.open_run(&b)?.run);
         Ok(Reply::page(frame::alone("Compare", &page::compare::show(&one, &other, self.shown.declared.as_ref(), ask)?)))
     }
-
-    /// Returns the rows of the events after a position. It fails if a restore has left a shorter log.
-    pub fn live(&mut self, ask: &Ask, after: Position) -> Result<Live, PageError> {
-        let filter = Filter::parse(&[ask.get("q").unwrap_or_default()]).map_err(LogError::Filter)?;
-        let context = self.context()?;
-        if after > context.standing.end {
-            return Err(PageError::Missing(BeyondEnd::new(after, context.standing.end).to_string()));
-        }
-        let (events, reached) = context.log.since(&filter, after, LIVE_ROWS_MAX)?;
-        let outcomes = context.log.outcomes(&events, &context.standing)?;
-        let rows =
-            events.iter().map(|event| without_direction_marks(&event_table::row(&context, event, &outcomes, None)));
-        Ok(Live { rows: rows.map(Html::into_string).collect(), reached })
-    }
 }
 
 /// Routes a request to the pages of one log.
@@ -363,6 +340,7 @@ fn route_log(
     }
     let page = match path {
         [] | ["overview" | "waiting"] => page::overview::show(context, sources)?,
+        ["events"] if ask.get("as") == Some("jsonl") => return page::events::download(context, ask),
         ["events"] => match one::search_redirect(context, ask)? {
             Some(id) => return Ok(Reply::redirect(id)),
             None => page::events::show(context, ask)?,
@@ -407,11 +385,14 @@ fn export_correlation(context: &mut PageContext<'_>, id: &str, ask: &Ask) -> Res
     let mut events: Vec<Arc<Event>> = context.log.correlation(&correlation)?.events;
     let outcomes = context.log.outcomes(&events, &context.standing)?;
     events.retain(|event| filter.matches(event, &outcomes.for_filter(event.position)));
-    let graph = page::correlation::judged_graph_of(context, &events)?;
+    let graph = judged_graph(context.log, context.declared, &events)?;
     Ok(match ask.get("as") {
         Some("jsonl") => Reply::of(Kind::JsonLines, export::lines::events(&events)),
         Some("dot") => Reply::of(Kind::Dot, export::dot::graph(&graph)),
-        Some("svg") => Reply::of(Kind::Svg, export::svg::graph(&graph, &context.symbols, &outcomes, context.declared)),
+        Some("svg") => {
+            let focus = page::correlation::focus(ask);
+            Reply::of(Kind::Svg, export::svg::graph(&graph, &context.symbols, &outcomes, context.declared, focus))
+        }
         other => {
             return Err(PageError::Asked(format!("there is no format {other:?}; use svg, dot or jsonl")));
         }

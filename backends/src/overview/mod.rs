@@ -128,7 +128,7 @@ pub struct ServiceOverview {
     /// Its oldest call is nearly a day old or older, and its external service has no key lifetime.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub call_may_outlive_key: bool,
-    /// Calls that have ended as unknown in the last 14 days: at most a page, the latest first.
+    /// Calls that have ended as unknown in the last 14 days, and that no repeat has settled: at most a page, the latest first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub unknown_calls: Vec<UnknownCall>,
     /// That page was full, so there may be more.
@@ -236,8 +236,9 @@ impl Overview {
         if !self.timers_held {
             (self.next_timers, self.next_timers_capped) = timers::next(log, self.time).await?;
         }
-        for (courier, _) in self.services.iter_mut().zip(facts).filter(|(_, facts)| facts.is_courier()) {
-            courier.read_unknown_calls(log, self.time).await?;
+        for (courier, facts) in self.services.iter_mut().zip(facts).filter(|(_, facts)| facts.is_courier()) {
+            let calls: Vec<_> = facts.types.iter().map(|taken| taken.event_type.clone()).collect();
+            courier.read_unknown_calls(log, &calls, self.time).await?;
         }
         let types = self.waiting_timers().map(|timer| &timer.event_type);
         self.untaken_types = types.filter(|it| untaken::taken_after(facts, it).is_none()).cloned().collect();

@@ -160,6 +160,33 @@ async fn a_store_tells_of_unknown_calls_and_of_one_that_may_outlive_its_key() {
 }
 
 #[tokio::test]
+async fn only_a_certain_response_to_the_same_idempotency_key_settles_an_unknown_call() {
+    let scratch = dacapo_testkit::Scratch::new("settled-calls");
+    let store = SqliteStore::open(&scratch.join("bus.db")).expect("opens");
+    let server = Server::on(store, config(), std::sync::Arc::new(NoHooks)).await;
+    let mut courier = instance(&server, "shop.pay", CALL).await;
+    courier.text(json!({"kind": "ready"}).to_string()).await;
+    let calls = [("a", 500, true, 1), ("b", 200, false, 1), ("a", 402, true, 2), ("a", 200, false, 0)];
+    for (id, (key, status, in_doubt, listed)) in calls.into_iter().enumerate() {
+        let data = json!({"call": {"request": {"path": "/charges", "idempotency_key": key}}});
+        publish(&server, [event(id, CALL, "ann", &data)]).await;
+        let call = loop {
+            if let FromBus::Deliver(call) = courier.next().await.expect("the bus is there") {
+                break call;
+            }
+        };
+        let data = json!({"status": status, "in_doubt": in_doubt});
+        let response = json!({"id": format!("r{id}"), "type": "Answered", "key": "ann", "data": data});
+        let complete =
+            json!({"kind": "complete", "position": call.event.position, "token": call.token, "events": [response]});
+        courier.text(complete.to_string()).await;
+        publish_on(&mut courier, event(id, "Other", "other", &Value::Null)).await;
+        let overview = server.get("/v1/why").await.1;
+        assert_eq!(overview["services"][0]["unknown_calls"].as_array().map_or(0, Vec::len), listed, "call {id}");
+    }
+}
+
+#[tokio::test]
 async fn timers_that_wait_are_overdue_or_have_failed_are_named() {
     let scratch = dacapo_testkit::Scratch::new("waiting");
     let path = scratch.join("bus.db");

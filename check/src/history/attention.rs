@@ -12,10 +12,10 @@ use dacapo_backends::{
     Standing,
     overview::{Overview, ServiceOverview},
 };
-use dacapo_core::{Key, WallTime, digest::digest_of, store::StoreError};
+use dacapo_core::{EventType, Key, WallTime, digest::digest_of, store::StoreError};
 use dacapo_picture::words::{count, grouped};
 
-use super::{History, Limits, LogReader, Reason, Subject, Wait, parked_reasons, progress::is_failing};
+use super::{History, Limits, LogReader, Reason, Subject, Wait, WaitingKeys, parked_reasons, progress::is_failing};
 use crate::{Error, Problem, Snapshot, State, grouping::wording};
 
 /// At most this many stuck ids are examined. Each costs a few reads.
@@ -45,6 +45,8 @@ pub struct Attention {
     pub examined: usize,
     /// Whether a service has more failing keys than were grouped.
     pub lacks_keys: bool,
+    /// The keys of calls of unknown effect whose workflows have ended, by the external service and the ending.
+    pub ended_calls: BTreeMap<(String, EventType), BTreeSet<Key>>,
 }
 
 #[non_exhaustive]
@@ -59,6 +61,8 @@ pub struct Cause {
     pub declarations: BTreeSet<usize>,
     /// The keys at which work has stopped.
     pub keys: BTreeSet<Key>,
+    /// Whether more keys may wait than were read.
+    pub lacks_keys: bool,
     pub since: Option<WallTime>,
     /// Where the oldest id has stopped.
     pub example: Option<Wait>,
@@ -113,11 +117,43 @@ impl<'a> Inquiry<'a> {
         }
         attention.lacks_keys = self.add_failing_keys(&mut causes)?;
         for service in &self.overview.services {
-            causes.add_service_problems(service);
+            self.add_stopped_service(service, &mut causes)?;
+            // A courier is named `service.outside`.
+            let Some((_, outside)) = service.name.as_str().split_once('.') else { continue };
+            causes.add_failing_calls(service, outside);
+            for call in &service.unknown_calls {
+                if let Some(ending) = ending_of(snapshot, &call.key)? {
+                    attention.ended_calls.entry((outside.to_owned(), ending)).or_default().insert(call.key.clone());
+                } else {
+                    causes.add(
+                        Some(Reason::UnknownCall { outside: outside.to_owned() }),
+                        Some(&call.key),
+                        Some(call.time),
+                    );
+                }
+            }
         }
         attention.causes = causes.0.into_values().collect();
         attention.causes.sort_by_key(|cause| Reverse(cause.ids.len()));
         Ok(attention)
+    }
+
+    /// Adds a service that is paused or has no instance, with the keys that wait for it.
+    fn add_stopped_service(&mut self, overview: &ServiceOverview, causes: &mut Causes) -> Result<(), StoreError> {
+        let (service, oldest) = (overview.name.clone(), overview.oldest.as_ref().map(|oldest| oldest.since));
+        // A courier may lack an instance as long as it has no work.
+        let is_needed = !service.as_str().contains('.') || oldest.is_some();
+        let cause = match &overview.paused {
+            Some(pause) => causes.add(Some(Reason::Paused { service }), None, Some(pause.since)),
+            None if is_needed && overview.instances.as_ref().is_some_and(Vec::is_empty) => {
+                causes.add(Some(Reason::NoInstance { service }), None, oldest)
+            }
+            None => return Ok(()),
+        };
+        let waiting = WaitingKeys::of(self.log, self.standing, &overview.name)?;
+        cause.keys.extend(waiting.keys);
+        cause.lacks_keys = waiting.is_partial;
+        Ok(())
     }
 
     /// Adds the parked and failing keys. Returns whether some were left out.
@@ -138,6 +174,19 @@ impl<'a> Inquiry<'a> {
         }
         Ok(has_more)
     }
+}
+
+/// Returns the last step of the declared workflows whose id is this key, if all of them have ended.
+fn ending_of(snapshot: Option<&Snapshot<'_>>, key: &Key) -> Result<Option<EventType>, Error> {
+    let Some(snapshot) = snapshot else { return Ok(None) };
+    let mut ending = None;
+    for (index, record) in snapshot.dossier(key.as_str())?.unwrap_or_default().records {
+        if snapshot.standing(index, &record).0 != State::Satisfied {
+            return Ok(None);
+        }
+        ending = ending.or(record.entry.step);
+    }
+    Ok(ending)
 }
 
 /// Picks one index from each of several equal ranges of `0..total`. The offset varies, since causes may alternate regularly.
@@ -177,16 +226,7 @@ impl Causes {
         cause.example = cause.example.take().or(wait);
     }
 
-    fn add_service_problems(&mut self, overview: &ServiceOverview) {
-        let (service, oldest) = (overview.name.clone(), overview.oldest.as_ref().map(|oldest| oldest.since));
-        // A courier is named `service.outside`. It may lack an instance as long as it has no work.
-        let outside = overview.name.as_str().split_once('.').map(|(_, outside)| outside);
-        if let Some(pause) = &overview.paused {
-            self.add(Some(Reason::Paused { service }), None, Some(pause.since));
-        } else if overview.instances.as_ref().is_some_and(Vec::is_empty) && (outside.is_none() || oldest.is_some()) {
-            self.add(Some(Reason::NoInstance { service }), None, oldest);
-        }
-        let Some(outside) = outside else { return };
+    fn add_failing_calls(&mut self, overview: &ServiceOverview, outside: &str) {
         for call in &overview.calls {
             if let Some(ending) = call.last_status.clone() {
                 self.add(
@@ -195,9 +235,6 @@ impl Causes {
                     call.since,
                 );
             }
-        }
-        for call in &overview.unknown_calls {
-            self.add(Some(Reason::UnknownCall { outside: outside.to_owned() }), Some(&call.key), Some(call.time));
         }
     }
 
@@ -208,7 +245,17 @@ impl Causes {
         }
         let cause = self.0.entry(group_key).or_insert_with_key(|group_key| {
             let (ids, declarations, keys, blockers) = Default::default();
-            Cause { reason, digest: digest_of(0, group_key), ids, declarations, keys, since, example: None, blockers }
+            Cause {
+                reason,
+                digest: digest_of(0, group_key),
+                ids,
+                declarations,
+                keys,
+                lacks_keys: false,
+                since,
+                example: None,
+                blockers,
+            }
         });
         cause.keys.extend(key.cloned());
         cause.since = cause.since.into_iter().chain(since).min();

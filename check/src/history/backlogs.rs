@@ -7,12 +7,15 @@ use std::{collections::BTreeSet, sync::Arc};
 
 use dacapo_backends::{Standing, overview::Overview};
 use dacapo_core::{
-    Event, Position, ServiceName, Version, WallTime,
+    Event, Key, Position, ServiceName, Version, WallTime,
     names::Term,
     store::{Completion, Found, LookUp, Page, Query, QueryPage, Read, Reader, StoreError, Taken, UnhandledEvent},
 };
 
-use super::progress::completed_pairs;
+use super::{
+    LogReader,
+    progress::{awaited_services, completed_pairs},
+};
 
 /// Within this many events of the log's end, the store's own search is used.
 const NEAR_END_MAX: u64 = 20_000;
@@ -27,6 +30,32 @@ pub fn overview_of(store: &mut dyn Reader, standing: &Standing, now: WallTime) -
         service.capped |= reader.capped.contains(&service.name);
     }
     Ok(overview)
+}
+
+/// The keys that have events which a service has not ended.
+#[derive(Default)]
+#[non_exhaustive]
+pub struct WaitingKeys {
+    pub keys: BTreeSet<Key>,
+    /// Only one page of its events was read, and it has more.
+    pub is_partial: bool,
+}
+
+impl WaitingKeys {
+    pub fn of(log: &mut dyn LogReader, standing: &Standing, name: &ServiceName) -> Result<Self, StoreError> {
+        let service = standing.services.iter().find(|service| service.name == *name && !service.types.is_empty());
+        let Some(service) = service else { return Ok(Self::default()) };
+        let types = service.types.iter().map(|taken| taken.event_type.clone()).collect();
+        let page = log.ask(&Query { types, cursor: Some(service.frontier), ..Query::default() })?;
+        let completions = log.completions_of(&page.events)?;
+        let ended = completed_pairs(&completions);
+        let open = page.events.iter().filter(|event| awaited_services(standing, &ended, event).contains(&name));
+        let behind = standing.lanes.iter().filter(|lane| lane.service == *name).map(|lane| &lane.key);
+        Ok(Self {
+            keys: open.map(|event| &event.key).chain(behind).cloned().collect(),
+            is_partial: page.next.is_some(),
+        })
+    }
 }
 
 struct BoundedReader<'a> {

@@ -38,7 +38,7 @@ use dacapo_service::invariants::Declaration;
 pub(crate) use self::reader::BusReader;
 pub use self::{
     attention::{Attention, Cause, Inquiry},
-    backlogs::overview_of,
+    backlogs::{WaitingKeys, overview_of},
     reader::{LogReader, standing_of},
     reason::Reason,
     waits::{Wait, waits_among},

@@ -31,10 +31,10 @@ pub(super) fn run(terminal: &Terminal, base: &BugBase, arguments: &ShowArguments
         terminal.status(
             "smallest",
             format_args!(
-                "{}, of {} operations and {} faults; {}",
+                "{}, of {} and {}; {}",
                 plan_text::size(plan),
-                bug.plan.operation_count(),
-                bug.plan.faults.len(),
+                count(bug.plan.operation_count(), "operation", "operations"),
+                count(bug.plan.faults.len() as u64, "fault", "faults"),
                 plan_text::minimality(small.minimality),
             ),
         );

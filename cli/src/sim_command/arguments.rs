@@ -1,6 +1,7 @@
 //! The command lines of `sim` and `replay`, and the flags that describe a run, which `shrink` and `blame` take too.
 
 use std::{
+    net::SocketAddr,
     path::{Path, PathBuf},
     thread,
     time::Duration,
@@ -278,6 +279,9 @@ pub(crate) struct ReplayArguments {
     /// Record the run and open it in the viewer
     #[arg(long, conflicts_with = "until")]
     pub(super) view: bool,
+    /// The address of that viewer, on this machine's loopback [default: a free port]
+    #[arg(long, value_name = "ADDR", value_parser = crate::arguments::address, requires = "view")]
+    pub(super) listen: Option<SocketAddr>,
     /// Print all counters: faults by kind, checks by property, coverage marks
     #[arg(short, long = "stats")]
     pub(super) verbose: bool,

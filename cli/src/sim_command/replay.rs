@@ -11,7 +11,7 @@ use dacapo_campaign::{
 use dacapo_harness::Plan;
 use dacapo_terminal::{
     Terminal,
-    exit::Exit,
+    exit::{Exit, Usage},
     shell::{program, quote},
 };
 
@@ -20,6 +20,11 @@ use crate::{arguments::VERSION, view};
 
 /// Runs the verb.
 pub(crate) fn run(terminal: &Terminal, arguments: &ReplayArguments) -> anyhow::Result<Exit> {
+    if let Some(listen) = arguments.listen.filter(|listen| !listen.ip().is_loopback()) {
+        return Err(Usage::error(format!(
+            "anybody who reaches {listen} could read the run; use 127.0.0.1, or share it with `dacapo view --behind-proxy`"
+        )));
+    }
     let (subject, named) = arguments.plan.find(terminal)?;
     let command = format!("{} {}", program(), replay_command(arguments, &subject, &named.plan));
     let replay = Replay {
@@ -45,7 +50,7 @@ pub(crate) fn run(terminal: &Terminal, arguments: &ReplayArguments) -> anyhow::R
     };
     let (exit, recording) = replay::run(terminal, &replay)?;
     if let Some(path) = recording {
-        view::show_run(terminal, &path)?;
+        view::show_run(terminal, &path, arguments.listen)?;
     }
     Ok(exit)
 }

@@ -4,11 +4,13 @@ use std::{
     io::{BufWriter, Write as _},
     path::{Path, PathBuf},
     sync::Arc,
+    time::Duration,
 };
 
 use anyhow::Context as _;
 use dacapo_backends::location::{self, Requests};
 use dacapo_campaign::output::record::DIRECTORY;
+use dacapo_check::Monitor;
 use dacapo_core::Event;
 use dacapo_picture::{
     detail::PACKETS,
@@ -21,8 +23,10 @@ use dacapo_reporting::{
         workflows::{Workflows, declared_json},
     },
     filter::Filter,
-    graph::Graph,
+    graph::Focus,
     log::{Anchor, Log},
+    page::violations::judged_graph,
+    run::judged_log,
 };
 use dacapo_terminal::{
     Terminal,
@@ -30,7 +34,7 @@ use dacapo_terminal::{
     files,
 };
 
-use super::{open_check, read_campaigns, read_money};
+use super::{open_check, open_monitor, read_campaigns, read_money};
 use crate::{
     arguments::{ExportArguments, ThemeName},
     store,
@@ -84,8 +88,8 @@ pub(crate) fn run(terminal: &Terminal, arguments: &ExportArguments) -> anyhow::R
     if !is_variants && !arguments.variants.is_empty() {
         terminal.note("--variants is for .json, and changes nothing here");
     }
-    if !is_variants && !arguments.map && arguments.invariants.is_some() {
-        terminal.note("--invariants is for .json and --map, and changes nothing here");
+    if (is_capture || format == Some(Format::JsonLines)) && arguments.invariants.is_some() {
+        terminal.note("--invariants is for pictures and .json, and changes nothing here");
     }
     let path = locate(&arguments.what)?;
     let bytes = match format {
@@ -102,19 +106,19 @@ pub(crate) fn run(terminal: &Terminal, arguments: &ExportArguments) -> anyhow::R
     Ok(Exit::Passed)
 }
 
-/// Resolves `what`, which is a path, the address of a database, or the name of a run below `.dacapo/runs`.
+/// Resolves `what`, which is a path, the address of a database, or the name of a run below `.dacapo/runs`. The name of a bug
+/// means the run of its smallest plan, as for `replay`. With `-as-found`, it means that of the original plan.
 pub(crate) fn locate(what: &Path) -> anyhow::Result<PathBuf> {
-    let recorded = Path::new(DIRECTORY).join(what);
     if what.exists() || location::is_address(what) {
-        Ok(what.to_owned())
-    } else if Run::is_at(&recorded) {
-        Ok(recorded)
-    } else {
-        Err(Usage::error(format!(
-            "there is neither a file nor a recorded run {}; recorded runs are in {DIRECTORY}",
-            what.display()
-        )))
+        return Ok(what.to_owned());
     }
+    let name = what.to_string_lossy();
+    let directories =
+        [format!("{name}-small"), name.trim_end_matches("-as-found").to_owned(), format!("replay-{name}")];
+    let recorded = directories.iter().map(|name| Path::new(DIRECTORY).join(name)).find(|path| Run::is_at(path));
+    recorded.ok_or_else(|| {
+        Usage::error(format!("there is neither a file nor a recorded run {name}; recorded runs are in {DIRECTORY}"))
+    })
 }
 
 fn render(terminal: &Terminal, path: &Path, arguments: &ExportArguments, format: Format) -> anyhow::Result<String> {
@@ -125,11 +129,25 @@ fn render(terminal: &Terminal, path: &Path, arguments: &ExportArguments, format:
         } else if !run.has_bus() {
             Err(Usage::error("a filter selects events, and a run of programs has none; leave it out"))
         } else {
-            of_log(terminal, Log::of_run(&run)?.showing(Requests::Withheld), arguments, format)
+            of_log(terminal, judged_log(&run)?.showing(Requests::Withheld), arguments, format)
         }
     } else {
-        of_log(terminal, open_store(path)?, arguments, format)
+        let log = open_store(path)?;
+        of_log(terminal, log.with_monitor(judge(terminal, path, arguments)?), arguments, format)
     }
+}
+
+/// Judges a store to its end, by the rules that the viewer would use.
+fn judge(terminal: &Terminal, store: &Path, arguments: &ExportArguments) -> anyhow::Result<Option<Arc<Monitor>>> {
+    let Some(monitor) = open_monitor(terminal, arguments.invariants.as_deref(), Some(store))? else { return Ok(None) };
+    while !monitor.status().has_caught_up {
+        anyhow::ensure!(!monitor.has_died(), "cannot judge the log, since its monitor has ended");
+        if let Some(error) = monitor.status().error {
+            anyhow::bail!("cannot judge the log: {error}");
+        }
+        monitor.refresh(Duration::from_secs(1));
+    }
+    Ok(Some(monitor))
 }
 
 /// Renders the map of workflows in a picture format, or their variants as JSON if `format` is `None`.
@@ -214,7 +232,7 @@ fn of_run(run: &Run, arguments: &ExportArguments, format: Format) -> anyhow::Res
         Format::Dot => {
             // The graph shows the correlations that the violation's steps concern, or else the newest events.
             let steps: Vec<u64> = run.manifest.violation.iter().flat_map(|violation| violation.steps.clone()).collect();
-            let mut log = Log::of_run(run)?;
+            let mut log = judged_log(run)?;
             let mut events: Vec<Arc<Event>> = Vec::new();
             for position in Knew::positions_of(&run.records, &steps) {
                 if let Some(event) = log.at(position)? {
@@ -224,7 +242,7 @@ fn of_run(run: &Run, arguments: &ExportArguments, format: Format) -> anyhow::Res
             if events.is_empty() {
                 events = log.newest(PAGE)?;
             }
-            dot::graph(&Graph::in_log(&mut log, Some(&read_money(arguments.money.as_deref())?), &events)?)
+            dot::graph(&judged_graph(&mut log, Some(&read_money(arguments.money.as_deref())?), &events)?)
         }
     })
 }
@@ -319,14 +337,23 @@ fn of_log(terminal: &Terminal, mut log: Log, arguments: &ExportArguments, format
     if format == Format::JsonLines {
         return Ok(lines::events(&events));
     }
-    let graph = Graph::in_log(&mut log, Some(&read_money(arguments.money.as_deref())?), &events)?;
+    let declared = read_money(arguments.money.as_deref())?;
+    let graph = judged_graph(&mut log, Some(&declared), &events)?;
     let standing = log.standing()?;
     let outcomes = log.outcomes(&events, &standing)?;
     let symbols = svg::symbols_of(&events);
+    let hidden = graph.fold(&outcomes, Focus::default()).hidden();
+    if hidden > 0 && format == Format::Svg {
+        terminal.note(format_args!("the picture folds {hidden} of {} events; .dot and .html have all", events.len()));
+    }
     Ok(match format {
         Format::Dot => dot::graph(&graph),
-        Format::Svg => svg::themed(&svg::graph(&graph, &symbols, &outcomes, None), theme(arguments)),
-        Format::Html | Format::JsonLines => html::events(&graph, &symbols, &outcomes, &filter.to_string()),
+        Format::Svg => {
+            svg::themed(&svg::graph(&graph, &symbols, &outcomes, Some(&declared), Focus::default()), theme(arguments))
+        }
+        Format::Html | Format::JsonLines => {
+            html::events(&graph, &symbols, &outcomes, Some(&declared), &filter.to_string())
+        }
     })
 }
 

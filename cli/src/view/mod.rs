@@ -29,7 +29,6 @@ use dacapo_reporting::{
 };
 use dacapo_service::Client;
 use serde::Serialize;
-use tokio::runtime::Handle;
 
 use dacapo_campaign::output::{money::bank, record};
 
@@ -59,7 +58,7 @@ its key without `account_key`:
 const DEFAULT_STORES: [&str; 2] = ["dacapo.db", "demo.db"];
 /// The file of invariants to look for if none is named.
 const INVARIANTS: &str = "invariants.lua";
-/// `replay --view` uses any free port.
+/// By default, `replay --view` uses any free port.
 const LISTEN: SocketAddr = SocketAddr::new(std::net::IpAddr::V4(std::net::Ipv4Addr::LOCALHOST), 0);
 
 #[derive(Serialize)]
@@ -115,22 +114,15 @@ pub(crate) fn run(terminal: &Terminal, arguments: &ViewArguments) -> anyhow::Res
     let token_store = shown.store.clone().filter(|_| arguments.auth);
     let access = Access { listen: arguments.listen, hosts: arguments.host.clone(), token_store };
     let campaigns = read_campaigns(terminal, &arguments.variants)?;
-    let check = open_check(terminal, arguments.invariants.as_deref(), shown.store.as_deref())?;
-    let monitor = match check.map(Check::follow).transpose() {
-        Err(error) if arguments.invariants.is_none() => {
-            note_guessing(terminal, &error);
-            None
-        }
-        monitor => monitor?.map(Arc::new),
-    };
-    let monitor = monitor.or_else(|| bank_invariants::after_demo(terminal, shown.store.as_deref()?));
+    let monitor = open_monitor(terminal, arguments.invariants.as_deref(), shown.store.as_deref())?;
     serve(terminal, shown, Extras { services, bus, campaigns, monitor }, &label, access)
 }
 
 /// Shows a recorded run until Ctrl-C.
-pub(crate) fn show_run(terminal: &Terminal, path: &Path) -> anyhow::Result<Exit> {
+pub(crate) fn show_run(terminal: &Terminal, path: &Path, listen: Option<SocketAddr>) -> anyhow::Result<Exit> {
     let (shown, label) = select_source(Some(path), bank())?;
-    serve(terminal, shown, Extras::default(), &label, Access { listen: LISTEN, hosts: Vec::new(), token_store: None })
+    let access = Access { listen: listen.unwrap_or(LISTEN), hosts: Vec::new(), token_store: None };
+    serve(terminal, shown, Extras::default(), &label, access)
 }
 
 fn serve(
@@ -144,9 +136,10 @@ fn serve(
     production::runtime()?.block_on(async {
         let listener = production::listen(listen).await?;
         let address = listener.local_addr()?;
-        let bus = bus.map(|(url, client)| -> Arc<dyn RunningBus> {
-            Arc::new(bus::ViewedBus { url, client, runtime: Handle::current() })
-        });
+        let bus: Option<Arc<dyn RunningBus>> = match bus.zip(shown.store.as_deref()) {
+            Some(((url, client), store)) => Some(Arc::new(bus::ViewedBus::open(url, client, store).await?)),
+            None => None,
+        };
         let routes =
             server::router(shown, &services, bus.as_ref(), campaigns, monitor.as_ref(), hosts).map_err(cli_error)?;
         let routes = protect(terminal, routes, address, token_store.as_deref())?;
@@ -250,6 +243,22 @@ fn open_check(terminal: &Terminal, named: Option<&Path>, store: Option<&Path>) -
         }
         (None, ..) => Ok(None),
     }
+}
+
+/// Starts to judge the store by the rules that [`open_check`] finds, or else by the bank's if a demo has written it.
+fn open_monitor(
+    terminal: &Terminal,
+    named: Option<&Path>,
+    store: Option<&Path>,
+) -> anyhow::Result<Option<Arc<Monitor>>> {
+    let monitor = match open_check(terminal, named, store)?.map(Check::follow).transpose() {
+        Err(error) if named.is_none() => {
+            note_guessing(terminal, &error);
+            None
+        }
+        monitor => monitor?.map(Arc::new),
+    };
+    Ok(monitor.or_else(|| bank_invariants::after_demo(terminal, store?)))
 }
 
 /// Prints why a default file of invariants is not used. That is no error, since the user has not asked for the file.

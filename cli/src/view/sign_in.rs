@@ -2,9 +2,9 @@
 //!
 //! * A browser signs in with the token, and gets a cookie with a random session id. Browsers send a cookie to every port of
 //!   its host, so it never holds the token. A script sends `Authorization: Bearer`.
-//! * The store's tokens are read for each request, and for each chunk of a stream, so a revocation or expiry applies at once.
+//! * The store's tokens are read for each request, and for each piece of a download, so a revocation or expiry applies at once.
 //! * If the tokens cannot be read, nobody is admitted.
-//! * Sessions are kept in memory, and end with the viewer.
+//! * Sessions are kept in memory, and end with the viewer, or when their holder signs out.
 
 use std::{
     collections::VecDeque,
@@ -14,7 +14,7 @@ use std::{
 
 use axum::{
     Router,
-    body::{self, Body},
+    body::{self, Body, HttpBody as _},
     extract::{Request, State},
     http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode, header},
     middleware::{self, Next},
@@ -27,8 +27,12 @@ use dacapo_core::{
     hooks::Clock as _,
     store::{Query, StoreError},
 };
-use dacapo_reporting::{ask::Ask, log::Log, server::guarded};
-use futures_util::StreamExt as _;
+use dacapo_reporting::{
+    ask::Ask,
+    log::Log,
+    server::{BrowserSession, SIGN_OUT, guarded},
+};
+use futures_util::TryStreamExt as _;
 use maud::{DOCTYPE, html};
 
 /// Where the form is sent. A cookie applies to this address's folder, which behind a proxy is the viewer's path.
@@ -104,12 +108,20 @@ impl Guard {
         if let Some(token) = bearer.and_then(hash_secret) {
             return Some(token);
         }
-        let cookies = headers.get_all(header::COOKIE).into_iter().filter_map(|line| line.to_str().ok());
-        let pairs = cookies.flat_map(|line| line.split(';')).filter_map(|pair| pair.trim().split_once('='));
-        let ids: Vec<SecretHash> =
-            pairs.filter(|(name, _)| *name == self.cookie_name).filter_map(|(_, id)| hash_secret(id)).collect();
+        let ids = self.session_ids(headers);
         let sessions = self.sessions.lock().unwrap_or_else(PoisonError::into_inner);
         sessions.iter().rev().find(|(id, _)| ids.contains(id)).map(|(_, token)| token.clone())
+    }
+
+    fn session_ids(&self, headers: &HeaderMap) -> Vec<SecretHash> {
+        let cookies = headers.get_all(header::COOKIE).into_iter().filter_map(|line| line.to_str().ok());
+        let pairs = cookies.flat_map(|line| line.split(';')).filter_map(|pair| pair.trim().split_once('='));
+        pairs.filter(|(name, _)| *name == self.cookie_name).filter_map(|(_, id)| hash_secret(id)).collect()
+    }
+
+    fn end_session(&self, headers: &HeaderMap) {
+        let ids = self.session_ids(headers);
+        self.sessions.lock().unwrap_or_else(PoisonError::into_inner).retain(|(id, _)| !ids.contains(id));
     }
 
     /// Checks the token that was typed into the form, and returns the id of a new session.
@@ -137,7 +149,7 @@ fn authorise(book: &TokenBook, token: &AccessToken) -> Result<(), Refusal> {
     if reads_all { Ok(()) } else { Err(Refusal::TooFewRights) }
 }
 
-async fn require_token(State(guard): State<Arc<Guard>>, request: Request, next: Next) -> Response {
+async fn require_token(State(guard): State<Arc<Guard>>, mut request: Request, next: Next) -> Response {
     let path = request.uri().path();
     if path == STYLESHEET {
         return next.run(request).await;
@@ -149,21 +161,28 @@ async fn require_token(State(guard): State<Arc<Guard>>, request: Request, next: 
             form(&Refusal::NoToken, SIGN_IN, "/")
         };
     }
+    if path == SIGN_OUT && request.method() == Method::POST {
+        guard.end_session(request.headers());
+        return guarded((StatusCode::SEE_OTHER, [(header::LOCATION, "./")]).into_response());
+    }
     let target = request.uri().path_and_query().map_or("/", |target| target.as_str());
     let Some(token) = guard.token_of(request.headers()) else { return form(&Refusal::NoToken, path, target) };
     if let Err(refusal) = Arc::clone(&guard).check(token.clone()).await {
         return form(&refusal, path, target);
     }
+    if !guard.session_ids(request.headers()).is_empty() {
+        request.extensions_mut().insert(BrowserSession);
+    }
     let mut response = next.run(request).await;
     response.headers_mut().insert(header::CACHE_CONTROL, HeaderValue::from_static("no-store"));
-    if header_text(response.headers(), &header::CONTENT_TYPE) != Some("text/event-stream") {
+    if response.body().size_hint().exact().is_some() {
         return response;
     }
-    let is_still_admitted = move |_: &_| {
+    let if_still_admitted = move |piece| {
         let check = Arc::clone(&guard).check(token.clone());
-        async move { check.await.is_ok() }
+        async move { check.await.map(|()| piece).map_err(|_| axum::Error::new("the token is no longer valid")) }
     };
-    response.map(|body| Body::from_stream(body.into_data_stream().take_while(is_still_admitted)))
+    response.map(|body| Body::from_stream(body.into_data_stream().and_then(if_still_admitted)))
 }
 
 async fn sign_in(guard: &Arc<Guard>, request: Request) -> Response {

@@ -104,7 +104,8 @@ fn print_unknown_calls(terminal: &Terminal, overview: &Overview, service: &Servi
     }
     unknown.print(terminal, overview, "unknown");
     if !service.unknown_calls.is_empty() {
-        terminal.status("", "these calls have ended; one stays listed also if its handler has settled it since");
+        terminal
+            .status("", "these calls have ended; one stays listed until a call with its idempotency key settles it");
     }
     if service.unknown_calls_capped {
         terminal.status("", "only the latest were read; the events `$CallUnknown` and `$Skipped` have all");

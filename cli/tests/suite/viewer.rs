@@ -167,7 +167,9 @@ fn a_run_is_stepped_through_and_its_pages_are_sound() {
         let first = browser.eval(here).await.as_u64().expect("a step");
         browser.press("ArrowRight").await;
         browser.until(&format!("{here} > {first}")).await;
+        browser.click("[data-step-link='1']").await;
         browser.press("ArrowLeft").await;
+        browser.click("[data-step-link='-1']").await;
         browser.until(&format!("{here} === {first}")).await;
         assert!(number(browser, ".message").await > 10 && number(browser, ".fault rect").await > 0);
 
@@ -452,9 +454,11 @@ fn pictures_of_the_manual_are_what_their_command_makes(scratch: &Scratch) {
         .filter_map(|entry| entry.expect("can be read").file_name().into_string().ok())
         .find(|name| name.ends_with("-small"))
         .expect("the smallest run is recorded");
+    let bug = small.trim_end_matches("-small");
+    assert_eq!(code(&run(scratch.path(), &["diff", bug, &small])), 0, "a bug's name means its smallest run");
     for theme in ["light", "dark"] {
         let mut arguments = PICTURE.to_vec();
-        arguments[1] = &small;
+        arguments[1] = bug;
         arguments.extend(["--theme", theme, "-o", "picture.svg"]);
         let output = run(scratch.path(), &arguments);
         assert_eq!(code(&output), 0, "{output:?}");

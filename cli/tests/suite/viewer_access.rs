@@ -1,18 +1,13 @@
 //! Who may see the viewer, and how long its connections last.
 
-use std::{
-    fs,
-    io::{BufRead as _, BufReader, Read as _},
-    net::TcpStream,
-    path::Path,
-};
+use std::{fs, net::TcpStream, path::Path};
 
 use serde_json::json;
 
 use crate::support::{
     Running, Scratch, code, dacapo,
     http::{self, Answer},
-    process::bus,
+    process::{bus, service},
     run, stderr, stdout,
 };
 
@@ -53,7 +48,7 @@ fn only_a_token_that_may_read_everything_signs_in_and_only_until_it_is_revoked()
     let (_viewer, host) = viewer(&here, &["--auth", "--listen", "127.0.0.1:0"]);
     let get = |path: &str, header: &str| http::request(&host, &format!("GET {path}"), &[header], "");
 
-    for path in ["/", "/key/user-7", "/live?after=0", "/workflows?as=json", "/viewer.css/../key/user-7", "/runs"] {
+    for path in ["/", "/key/user-7", "/events?as=jsonl", "/workflows?as=json", "/viewer.css/../key/user-7", "/runs"] {
         let refused = get(path, "cookie: none=1");
         assert!(refused.status == 401 && refused.body.contains("Sign in") && !refused.body.contains(SECRET), "{path}");
     }
@@ -73,12 +68,7 @@ fn only_a_token_that_may_read_everything_signs_in_and_only_until_it_is_revoked()
         assert!(get("/key/user-7", shown).body.contains(SECRET));
     }
 
-    let mut stream = BufReader::new(http::send(&host, "GET /live?after=0", &[&credentials[0]], "").expect("connects"));
-    assert!((&mut stream).lines().any(|line| line.expect("is read").contains(SECRET)));
     assert_eq!(code(&run(&here, &["token", "revoke", "reader", "--db", "bus.db"])), 0);
-    let mut rest = String::new();
-    stream.read_to_string(&mut rest).expect("the stream ends");
-    assert!(!rest.contains("$TokenRevoked"), "{rest}");
     for shown in &credentials {
         assert_eq!(get("/key/user-7", shown).status, 401);
     }
@@ -119,13 +109,21 @@ fn a_demo_warns_if_others_can_reach_its_viewer() {
 }
 
 #[test]
-fn the_links_of_new_rows_stay_below_the_path_of_a_proxy() {
-    let here = Scratch::new("viewer-rows");
-    bus(&here).publish("Joined", &["user-7"], &json!({}));
-    let (_viewer, host) = viewer(&here, &["--listen", "127.0.0.1:0"]);
-    let stream = BufReader::new(http::send(&host, "GET /live?after=0", &[], "").expect("connects"));
-    let rows = stream.lines().map(|line| line.expect("is read")).find(|line| line.contains("user-7")).expect("come");
-    assert!(rows.contains(r#"href="./key/user-7""#) && !rows.contains(r#"href="/"#), "{rows}");
+fn the_bus_of_another_store_is_refused_and_its_own_names_what_waits_for_a_paused_service() {
+    let (here, there) = (Scratch::new("viewer-own-bus"), Scratch::new("viewer-other-bus"));
+    let [own, other] = [&here, &there].map(|directory| bus(directory));
+    fs::write(here.join("stock.lua"), r#"bus:register("stock") bus:add_event_listener("Placed", function() end)"#)
+        .expect("is written");
+    let _stock = service(&here, &own, "stock.lua", &[]);
+    assert_eq!(code(&run(&here, &["pause", "stock", "--bus", &own.url])), 0);
+    for bus in [&own, &other] {
+        bus.publish("Placed", &["order-1", "order-2"], &json!({}));
+    }
+    let refused = run(&here, &["view", "bus.db", "--listen", "127.0.0.1:0", "--bus", &other.url]);
+    assert!(code(&refused) == 2 && stderr(&refused).contains("another log"), "{refused:?}");
+    let (_viewer, host) = viewer(&here, &["--listen", "127.0.0.1:0", "--bus", &own.url]);
+    let overview = http::request(&host, "GET /", &[], "").body;
+    assert!(overview.contains("2 keys</span> stock is paused"), "{overview}");
 }
 
 #[test]

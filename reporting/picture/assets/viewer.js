@@ -13,6 +13,12 @@ function made(tag, properties, ...children) {
 async function fetched(link) {
   try {
     const answer = await fetch(link, { signal: AbortSignal.timeout(20_000) });
+    // The session has ended. The page of this address is now the form to sign in, which says why.
+    if ([401, 403].includes(answer.status) && one("#sign-out")) {
+      document.body.replaceChildren();
+      location.reload();
+      return new Promise(() => {});
+    }
     return answer.ok ? new DOMParser().parseFromString(await answer.text(), "text/html") : null;
   } catch { return null; }
 }
@@ -99,9 +105,9 @@ for (const button of all("button.zone")) button.hidden = !one("time, #q[name=q]"
 // A time in a filter is meant in the zone that is shown. The filter says so, and so its link means the same to everyone.
 document.addEventListener("submit", ({ target: { elements: { q } } }) => {
   if (!q) return;
-  const quotedOrTime = /"(?:\\.|[^"\\])*"|[“„][^“”]*[“”]|(?:^|\s)(?:[-!]?(?:after|before):)?(\d\d?):(\d\d?)(?::\d\d?)?(?=\s|$)/g;
-  q.value = q.value.replace(quotedOrTime, (word, hour, minute) => {
-    const ahead = hour && aheadMinutes(new Date(new Date().setHours(hour, minute)));
+  const quotedOrTime = /"(?:\\.|[^"\\])*"|[“„][^“”]*[“”]|(?:^|\s)(?:[-!]?(?:after|before):(?:(\d{4}-\d\d-\d\d)T)?)?(\d\d?):(\d\d?)(?::\d\d?(?:\.\d+)?)?(?=\s|$)/g;
+  q.value = q.value.replace(quotedOrTime, (word, day, hour, minute) => {
+    const ahead = hour && aheadMinutes(new Date((day ? new Date(`${day}T12:00`) : new Date()).setHours(hour, minute)));
     return ahead ? word + (ahead > 0 ? "+" : "-") + new Date(Math.abs(ahead) * 60_000).toISOString().slice(11, 16) : word;
   });
 });
@@ -200,15 +206,15 @@ function centre(node) {
   picture.scrollTop += box.top + box.height / 2 - frame.top - frame.height / 2;
 }
 
-// Zoom: a picture's size changes, never its layout. The stylesheet fits it until it is zoomed.
+// Zoom: a picture's size changes, never its layout. The stylesheet fits it until it is zoomed, down to reading size.
 const SCALE_MAX = 4;
-const SCALE_LEGIBLE = .6;
+const SCALE_LEGIBLE = .75;
 // The height that the window has left for a picture.
 let room = 0;
 function scalesOf(picture) {
   const [{ width, height }, shown] = [one("svg", picture).viewBox.baseVal, one("svg", picture).getBoundingClientRect()];
   const wide = Math.min(1, picture.clientWidth / width);
-  return { now: Math.min(shown.width / width, shown.height / height), wide, fit: Math.min(wide, (room - 2) / height) };
+  return { now: Math.min(shown.width / width, shown.height / height), wide, fit: Math.max(SCALE_LEGIBLE, Math.min(wide, (room - 2) / height)) };
 }
 // The point of the window stays where it is.
 function scale(picture, wanted, point) {
@@ -231,13 +237,19 @@ function zoom(how) {
 const fitted = new WeakSet();
 function fitPicture() {
   const picture = one(".fitted:has(> svg)");
-  if (!picture || fitted.has(picture)) return;
+  if (!picture) return;
+  const svg = one("svg", picture);
+  const { width, height } = svg.viewBox.baseVal;
+  Object.assign(svg.style, { minWidth: `${width * SCALE_LEGIBLE}px`, minHeight: `${height * SCALE_LEGIBLE}px` });
+  if (fitted.has(picture)) return;
   fitted.add(picture);
   room = Math.max(innerHeight * .4, innerHeight - picture.getBoundingClientRect().top - scrollY - 12);
+  // A picture that cannot be read in that room gets the height of the window, and the page scrolls.
+  if (height * SCALE_LEGIBLE > room) room = Math.max(room, innerHeight - 90);
   root.style.setProperty("--room", `${room}px`);
-  // A tall picture fits only the width, so that it can be read.
+  // A tall picture fits only the width. One that is too wide as well is scrolled.
   const { fit, wide } = scalesOf(picture);
-  if (fit < Math.min(wide, SCALE_LEGIBLE)) {
+  if (fit === SCALE_LEGIBLE) {
     scale(picture, wide * .97);
     centre(one(".node.selected", picture) ?? one(".causation .node.wrong", picture) ?? one(".node", picture) ?? picture);
   }
@@ -314,19 +326,21 @@ document.addEventListener("keydown", (event) => {
 
 // Following the log. Nothing changes while somebody points at it, works in it, or has selected a part of it.
 const FOLLOW_MS = 1500;
-const isHeld = () => !getSelection().isCollapsed
-  || Boolean(one("main :is(.card, table, .history, .picture, .actions):hover, main :focus, main .on, #beside"));
+// A click leaves the focus on what was clicked, so only the keyboard's focus counts, and not on a button that copies.
+const isHeld = () => !getSelection().isCollapsed || Boolean(one(
+  "main :is(.card, table, .history, .picture, .actions):hover, main :is(select:focus, :focus-visible:not([data-copy])), main .on, #beside"));
 let updated = new Date();
 function showState(state) {
+  if (state === "live" || state === "slow") updated = new Date();
   const clock = new Date(updated.getTime() + aheadMinutes(updated) * 60_000).toISOString().slice(11, 19);
   const since = `since ${clock} ${isLocal ? "local time" : "UTC"}`;
   const [tone, words] = {
     live: ["good", "live"],
+    slow: ["warn", `Not updated ${since}: this page takes long, so it follows slowly`],
     held: ["warn", `paused ${since}, while you point at or select something`],
     away: ["bad", `Not updated ${since}: the viewer does not send this page. Reload to see why.`],
   }[state];
   if (one("#live").textContent !== words) Object.assign(one("#live"), { className: `chip ${tone}`, textContent: words });
-  if (state === "live") updated = new Date();
 }
 
 // Changes only what differs, so that open payloads, scrolled tables and zoomed pictures stay as they are.
@@ -343,20 +357,33 @@ function patch(shown, fresh) {
 }
 
 // A page that takes long is asked for less often.
+const SLOW_MS = 30_000;
 async function followPage(pause = FOLLOW_MS) {
   await new Promise((resolve) => setTimeout(resolve, pause));
   if (document.hidden) return followPage();
   const [began, address] = [performance.now(), location.href];
   const page = await fetched(address);
-  const state = page ? (isHeld() ? "held" : "live") : "away";
-  if (state === "live" && address === location.href) patch(one("main"), one("main", prepare(page)));
+  const isWhole = page && await search(page);
+  const took = performance.now() - began;
+  const next = Math.max(FOLLOW_MS, Math.min(SLOW_MS, took * 10), isWhole ? took * 3 : 0);
+  if (isWhole && !isHeld() && address === location.href) patch(one("main"), one("main", prepare(page)));
   fitPicture();
-  showState(state);
-  if (one(FOLLOWS)) followPage(Math.min(30_000, Math.max(FOLLOW_MS, (performance.now() - began) * 10)));
-  else one("#live").replaceChildren();
+  if (!isWhole) showState("away");
+  else if (isHeld()) showState("held");
+  else showState(next > SLOW_MS ? "slow" : "live");
+  if (one(FOLLOWS)) followPage(next); else stopFollowing();
 }
 const FOLLOWS = "main[data-follows], #judging, [data-refresh]";
-if (one(FOLLOWS)) { showState("live"); followPage(); }
+// A page that does not follow still notices the end of its session.
+function stopFollowing() {
+  one("#live")?.replaceChildren();
+  if (one("#sign-out")) setInterval(() => document.hidden || fetched(new URL("help", import.meta.url)), 2 * FOLLOW_MS);
+}
+search(document).then(() => {
+  if (!one(FOLLOWS)) return stopFollowing();
+  showState("live");
+  followPage();
+});
 
 // A branch of the rails opens and closes in its place.
 document.addEventListener("click", async (event) => {
@@ -372,71 +399,32 @@ document.addEventListener("click", async (event) => {
   if (event.detail) document.activeElement.blur(); else (one(`${hash} [data-in-place]`) ?? one(`${hash} a`))?.focus();
 });
 
-// New rows of the table: the server sends their HTML.
-function followRows(sign) {
-  let [source, waiting, wasOpen, mayBeRestored] = [null, [], false, false];
-  const show = () => {
-    const isAway = source.readyState !== EventSource.OPEN;
-    // A restore ends the stream, and the rows that are shown may be lost.
-    if (mayBeRestored && !isAway && !isHeld() && !one("#q:focus")) return location.reload();
-    if (waiting.length && !isHeld()) addRows(waiting.splice(0));
-    showState(isAway ? "away" : waiting.length || mayBeRestored ? "held" : "live");
-  };
-  const connect = () => {
-    source = new EventSource(new URL(`live?after=${sign.dataset.after}&q=${encodeURIComponent(sign.dataset.q)}`, import.meta.url));
-    source.onopen = () => { wasOpen = true; show(); };
-    // A browser would ask again from the first position.
-    source.onerror = () => { mayBeRestored = wasOpen; source.close(); show(); };
-    source.addEventListener("rows", ({ data, lastEventId }) => {
-      sign.dataset.after = lastEventId;
-      waiting = [...waiting, ...made("template", { innerHTML: data }).content.children].slice(-sign.dataset.rows);
-      show();
-    });
-  };
-  connect();
-  setInterval(() => (source.readyState === EventSource.CLOSED ? connect() : source.readyState && show()), FOLLOW_MS);
-  // A page that is kept for the back button would keep its connection, and a browser opens only six.
-  addEventListener("pagehide", () => source.close());
-}
-function addRows(rows) {
-  const body = one("#rows");
-  if (!body) return location.reload();
-  for (const row of rows) row.classList.add("new");
-  body.prepend(...rows.reverse());
-  while (body.rows.length > one("#searched").dataset.rows) body.lastElementChild.remove();
-  rowsChanged();
-}
-all("#searched[data-after]").forEach(followRows);
-
-function rowsChanged() {
-  const { length } = one("#rows").rows;
-  one("#searched .found")?.replaceChildren(`${length} ${length === 1 ? "event" : "events"}`);
-  if (isLocal) zoned();
-}
-
 // A search goes on until its page is full or the log has ended. The server reads a piece of the log for each request.
-async function search(told) {
-  const [body, way] = [one("#rows"), told.dataset.goesOn];
+// It completes this page, or a newer state of it, and returns whether it has come to its end.
+async function search(page) {
+  const told = one("#searched[data-goes-on]", page);
+  if (!told) return true;
+  const [body, way] = [one("#rows", page), told.dataset.goesOn];
   const onwards = `nav.pages > :nth-child(${way === "next" ? 3 : 2})`;
   const lacking = () => told.dataset.rows - body.rows.length;
   while (one(".more", told) && lacking() > 0) {
     const more = one(".more", told);
     const advice = [...more.childNodes];
     more.replaceChildren("Searching…");
-    const page = await fetched(`${one(onwards).href}&rows=${lacking()}`);
-    if (!page) return more.replaceChildren(...advice);
-    body[way === "next" ? "append" : "prepend"](...all("#rows tr", page));
-    one(onwards).replaceWith(one(onwards, page));
-    told.replaceChildren(...one("#searched", page).childNodes);
-    rowsChanged();
+    const piece = await fetched(`${one(onwards, page).getAttribute("href")}&rows=${lacking()}`);
+    if (!piece) { more.replaceChildren(...advice); return false; }
+    body[way === "next" ? "append" : "prepend"](...all("#rows tr", prepare(piece)));
+    one(onwards, page).replaceWith(one(onwards, piece));
+    told.replaceChildren(...one("#searched", piece).childNodes);
+    one(".found", told)?.replaceChildren(`${body.rows.length} ${body.rows.length === 1 ? "event" : "events"}`);
   }
+  return true;
 }
-for (const told of all("#searched[data-goes-on]")) search(told);
 
 // Suggestions for the last word of a filter: what the log has, and the keys on this page.
 const [q, terms] = [one("#q"), one("#terms")];
 if (q && terms) {
-  const keys = all("a[href*='/key/'][title]").map(({ title }) => `key:${/^[\w.-]+$/.test(title) ? title : JSON.stringify(title)}`);
+  const keys = all("a[href*='/key/'][title]").map(({ title }) => `key:${/^[\w.-]+$/.test(title) ? title : JSON.stringify(title).replaceAll("*", "\\*")}`);
   const known = [...all("option", terms).map((option) => option.value), ...new Set(keys)];
   q.addEventListener("input", () => {
     const at = q.value.lastIndexOf(" ") + 1;
@@ -536,7 +524,7 @@ function searchCampaign(form) {
 }
 all("[data-search]").forEach(searchCampaign);
 
-// Steps that are pages of their own: of a diagram's next window, or of two runs side by side.
+// Steps that are pages of their own: of two runs side by side.
 function follow(by) {
   const link = one(`[data-step-link="${by}"]`);
   if (link) location.href = link.href;
@@ -563,7 +551,20 @@ function stepThrough(space) {
       }
       last?.classList.add("on");
     }
+    if (!packed) remember(step);
     say(`Step ${step}`);
+  };
+  // The address, the tabs and the form of a served page name the step too.
+  const withStep = (address, step) => {
+    const url = new URL(address);
+    url.searchParams.set("step", step);
+    return url;
+  };
+  const remember = (step) => {
+    const view = one("#diagram + .tabs [aria-current]");
+    if (view) history.replaceState(null, "", withStep(view.href, step));
+    for (const link of all("#diagram + .tabs a")) link.href = withStep(link.href, step);
+    for (const input of all("form.moment [name=step]")) input.value = step;
   };
   const enter = () => {
     stepping = step;
@@ -586,8 +587,12 @@ function stepThrough(space) {
       return unpack(beyond).then(() => step(by));
     }
     if (next) return go(next);
-    if (!packed) follow(by);
+    const link = one(`[data-step-link="${by}"][data-beyond]`);
+    if (link) location.href = withStep(link.href, link.dataset.beyond);
   };
+  for (const link of all("[data-step-link]")) {
+    link.addEventListener("click", (event) => { event.preventDefault(); step(Number(link.dataset.stepLink)); });
+  }
   const goTo = async (step) => {
     const chunk = all(".chunk.packed", space).find(({ dataset }) => Number(dataset.first) <= step && step <= Number(dataset.last));
     if (chunk) await unpack(chunk);

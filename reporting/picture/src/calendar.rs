@@ -18,6 +18,11 @@ pub fn parse(text: &str) -> Option<WallTime> {
     calendar::parse(text).filter(|it| it.form != TimeForm::Microseconds && it.time < END).map(|it| it.time)
 }
 
+/// Parses like [`parse`], but takes a time without a zone as UTC. A browser's date field sends that form.
+pub fn parse_in_utc(text: &str) -> Option<WallTime> {
+    parse(text).or_else(|| parse(&format!("{text}Z")))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -141,7 +141,12 @@ impl<'a> Diagram<'a> {
             .map(|row| {
                 let height = height_of(Some(row), chars_max);
                 y += height + row.pause_us.map_or(0, |_| PAUSE);
-                y - height / 2
+                let middle = y - height / 2;
+                // The label of the violation stands below its row.
+                if run.manifest.violation.is_some() && (row.step..=row.through).contains(&run.point()) {
+                    y += BOTTOM;
+                }
+                middle
             })
             .collect();
         let lane_x = (0..)

@@ -20,6 +20,7 @@ use crate::{
     detail::{Breach, Ending},
     rails::{self, EventRows, Line, Notes, Order, Row, Shape, Tone},
     run::Run,
+    segment,
     words::{clipped, count},
 };
 
@@ -106,7 +107,7 @@ impl Failure<'_> {
             html! {}
         };
         Notes {
-            link: base.map(|base| format!("{base}/event/{}", encoded(event.id.as_str()))),
+            link: base.map(|base| format!("{base}/event/{}", segment::encoded(event.id.as_str()))),
             by,
             errors,
             ..Notes::default()

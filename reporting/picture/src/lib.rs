@@ -19,6 +19,7 @@
 //! | [`sections`], [`frame`] | the sections of a run's page; the layout that all pages share |
 //! | [`demands`] | records in words, with what each write demanded |
 //! | [`declared`] | which events move money |
+//! | [`segment`] | names in the viewer's paths |
 //! | [`words`], [`calendar`] | how numbers and times are shown |
 
 #![doc(hidden)]
@@ -42,6 +43,7 @@ pub mod requests;
 pub mod run;
 mod said;
 pub mod sections;
+pub mod segment;
 pub mod states;
 pub mod story;
 pub mod summary;

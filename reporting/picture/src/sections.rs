@@ -48,6 +48,9 @@ pub fn opening(run: &Run, detail: &Detail, declared: Option<&Declared>, base: Op
             @if violation.has_sentence() { p.sentence { "Promised: " (reworded(&violation.sentence)) } }
             @else if detail.breach.is_none() || diagnosis.title.as_deref() != Some(violation.seen()) { p.sentence { (reworded(violation.seen())) } }
             @if detail.breach.is_some() { (suspects(&diagnosis)) } @else { (story) }
+            @for fault in manifest.faults.iter().filter(|fault| fault.needed == Some(true) && !run.is_trial()) {
+                p.needed { "The run passes without fault #" (fault.id) ": " (fault.text) }
+            }
             @if let Some(blamed) = &manifest.blamed { p.blame { "Decided " (blamed.text) "." } }
         }
         @if let Some(breach) = &detail.breach {

@@ -9,13 +9,13 @@ use dacapo_core::{Position, recorded::Answered};
 use dacapo_picture::{
     declared::Declared,
     diagram::text_width,
-    words::{count, shortened, signed},
+    words::{count, lasting, shortened, signed},
 };
 use maud::{Html, html};
 
 use super::curve;
 use crate::{
-    graph::{Drawn, FoldKind, Folded, Graph, Node},
+    graph::{Drawn, Folded, Graph, Node},
     layout::{self, Layout, Place},
     outcomes::{Outcomes, State},
     symbols::{Symbols, glyph},
@@ -40,8 +40,8 @@ pub struct Picture<'a> {
     pub outcomes: &'a Outcomes,
     /// The address of an event's page.
     pub event: &'a dyn Fn(&Node) -> Option<String>,
-    /// The address of the page on which a fold is expanded.
-    pub open: &'a dyn Fn(Position) -> Option<String>,
+    /// The address of the page that shows a part.
+    pub open: &'a dyn Fn(usize) -> Option<String>,
     /// The event that the picture is about.
     pub selected: Option<Position>,
 }
@@ -93,8 +93,7 @@ pub fn draw(picture: &Picture<'_>, declared: Option<&Declared>) -> Html {
             @for (place, drawn) in order {
                 @match drawn {
                     Drawn::Event(index) => (draw_event(picture, declared, &graph.nodes()[*index], layout.places[place], sizes[place].0)),
-                    Drawn::Fold { kind, members, at } =>
-                        (fold(picture, *kind, members, *at, layout.places[place], sizes[place].0)),
+                    Drawn::Fold { members, part } => (fold(picture, members, *part, layout.places[place], sizes[place].0)),
                 }
             }
         }
@@ -179,6 +178,11 @@ fn subtitle(node: &Node) -> String {
     }
 }
 
+/// The time since the first event, as the rails show it.
+fn since_start(node: &Node) -> Option<String> {
+    (node.since_start_us > 0).then(|| format!("+{}", lasting(node.since_start_us)))
+}
+
 fn badges(picture: &Picture<'_>, node: &Node) -> Vec<Badge> {
     let mut badges: Vec<Badge> =
         node.problems.iter().map(|problem| Badge { class: "bad", text: problem.name().to_owned() }).collect();
@@ -211,7 +215,7 @@ fn node_width(picture: &Picture<'_>, declared: Option<&Declared>, drawn: &Drawn)
             let node = &picture.graph.nodes()[*index];
             // Bold letters are wider.
             let name = text_width(&node_title(declared, node)) * 11 / 10 + 8;
-            let since = node.since_cause_us.map_or(0, |since| text_width(&signed(since)) + 12);
+            let since = since_start(node).map_or(0, |since| text_width(&since) + 12);
             let below = text_width(&shortened(&subtitle(node), NAME_CHARS_MAX)) + since;
             (44 + name.max(below)).max(badge_width(&badges(picture, node)) + 16).max(NODE_WIDTH_MIN)
         }
@@ -245,7 +249,7 @@ fn draw_event(picture: &Picture<'_>, declared: Option<&Declared>, node: &Node, p
         })
         .collect();
     html! {
-        a .node .critical[node.critical] .wrong[picture.graph.is_wrong(node)]
+        a .node .critical[node.critical] .wrong[picture.graph.needs_attention(node, picture.outcomes)]
             .selected[picture.selected == Some(event.position)]
             href=[(picture.event)(node)] data-p=(event.position) {
             title { (label) @if let Some(mark) = picture.graph.mark(node) { ", " (mark) } }
@@ -253,7 +257,7 @@ fn draw_event(picture: &Picture<'_>, declared: Option<&Declared>, node: &Node, p
             (glyph(&symbol, x + 20, y + 24))
             text.name x=(x + 40) y=(y + 20) { (node_title(declared, node)) }
             text.sub x=(x + 40) y=(y + 37) { (shortened(&subtitle(node), NAME_CHARS_MAX)) }
-            @if let Some(since) = &since { text.since x=(right - 8) y=(y + 37) { (since) } }
+            @if let Some(since) = since_start(node) { text.since x=(right - 8) y=(y + 37) { (since) } }
             @for (left, width, badge) in &badges {
                 g class={ "badge " (badge.class) } {
                     rect x=(left) y=(y - 9) width=(width) height="17" rx="8" {}
@@ -265,25 +269,20 @@ fn draw_event(picture: &Picture<'_>, declared: Option<&Declared>, node: &Node, p
 }
 
 /// Draws the node that stands for the events of a fold.
-fn fold(picture: &Picture<'_>, kind: FoldKind, members: &[usize], at: Position, place: Place, width: u32) -> Html {
+fn fold(picture: &Picture<'_>, members: &[usize], part: usize, place: Place, width: u32) -> Html {
     let Place { x, y } = place;
     let nodes = || members.iter().map(|index| &picture.graph.nodes()[*index]);
-    let wrong = nodes().filter(|node| picture.graph.is_wrong(node)).count();
+    let wrong = nodes().filter(|node| picture.graph.needs_attention(node, picture.outcomes)).count();
     let mut types: BTreeMap<&str, u64> = BTreeMap::new();
     for node in nodes() {
         *types.entry(node.event.event_type.as_str()).or_default() += 1;
     }
     let tallies: Vec<String> = types.iter().map(|(name, number)| format!("{number} × {name}")).collect();
-    let what = match kind {
-        FoldKind::FanOut => "further effects",
-        FoldKind::Chain => "in a chain",
-        FoldKind::Roots => "further roots",
-        FoldKind::Size => "further down",
-    };
+    let what = if part < picture.folded.part { "in earlier parts" } else { "in later parts" };
     let first = members.first().map_or(Position::ZERO, |index| picture.graph.nodes()[*index].event.position);
     let head = count(members.len() as u64, "event", "events");
     html! {
-        a .node.fold .wrong[wrong > 0] href=[(picture.open)(at)] data-p=(first) {
+        a .node.fold .wrong[wrong > 0] href=[(picture.open)(part)] data-p=(first) {
             title { (head) " " (what) ": " (tallies.join(", ")) }
             rect.box.behind x=(x + 6) y=(y - 5) width=(width - 12) height=(NODE_HEIGHT) rx="8" {}
             rect.box x=(x) y=(y) width=(width) height=(NODE_HEIGHT) rx="8" {}

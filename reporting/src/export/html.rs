@@ -13,7 +13,7 @@ use maud::{Html, html};
 
 use crate::{
     draw::{self, graph::Picture},
-    graph::{Folding, Graph, Node},
+    graph::{Focus, Graph, Node},
     log::Log,
     outcomes::Outcomes,
     page::parts,
@@ -33,16 +33,22 @@ pub fn run(run: &Run, declared: Option<&Declared>) -> Result<String, StoreError>
 }
 
 /// A selection of events as a single HTML page: graph, text, table.
-pub fn events(graph: &Graph, symbols: &Symbols, outcomes: &Outcomes, title: &str) -> String {
+pub fn events(
+    graph: &Graph,
+    symbols: &Symbols,
+    outcomes: &Outcomes,
+    declared: Option<&Declared>,
+    title: &str,
+) -> String {
     let title = if title.is_empty() { "Events" } else { title };
-    let folded = graph.fold(&Folding::default());
+    let folded = graph.fold(outcomes, Focus::default());
     let event = &|node: &Node| Some(format!("#e{}", node.event.position));
     let picture = Picture { event, ..Picture::without_links(graph, &folded, symbols, outcomes) };
     let body = html! {
         h1.mono { (title) }
         p.faint { (count(graph.nodes().len() as u64, "event", "events"))
             @if folded.hidden() > 0 { "; " (grouped(folded.hidden() as u64)) " are hidden in the graph, but not in the table" } "." }
-        (zoomable("Causation graph", &draw::graph::draw(&picture, None)))
+        (zoomable("Causation graph", &draw::graph::draw(&picture, declared)))
         details.twin { summary { "As text" } pre { @for line in tree::folded_lines(graph) { (line) "\n" } } }
         div.scroll { table {
             thead { tr { th scope="col" .number { "Position" } th scope="col" { (parts::time_heading()) } th scope="col" { "Type" } th scope="col" { "Key" } th scope="col" { "Source" } th scope="col" { "Payload" } } }
@@ -77,8 +83,8 @@ fn draw_graphs(run: &Run, declared: Option<&Declared>) -> Result<Vec<Html>, Stor
         let graph = Graph::in_log(&mut log, declared, &events)?;
         let outcomes = log.outcomes(&events, &standing)?;
         let symbols = Symbols::of(standing.services.iter().map(|service| service.name.as_str()).chain(["$bus"]));
-        let folded = graph.fold(&Folding::default());
         let selected = events.iter().map(|event| event.position).find(|position| positions.contains(position));
+        let folded = graph.fold(&outcomes, Focus { part: None, selected });
         let picture = Picture { selected, ..Picture::without_links(&graph, &folded, &symbols, &outcomes) };
         drawn.push(html! {
             @match declared.and_then(|declared| events.iter().find_map(|event| declared.title(event))) {

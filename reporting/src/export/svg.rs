@@ -12,7 +12,7 @@ use dacapo_picture::{
 
 use crate::{
     draw::{self, graph::Picture},
-    graph::{Folding, Graph},
+    graph::{Focus, Graph},
     outcomes::Outcomes,
     symbols::Symbols,
 };
@@ -52,9 +52,15 @@ pub(super) fn with_style(svg: &str) -> String {
 }
 
 /// The causation graph of some events. If `declared` says what payloads mean, it shows amounts of money.
-pub fn graph(graph: &Graph, symbols: &Symbols, outcomes: &Outcomes, declared: Option<&Declared>) -> String {
-    let folded = graph.fold(&Folding::default());
-    let picture = Picture::without_links(graph, &folded, symbols, outcomes);
+pub fn graph(
+    graph: &Graph,
+    symbols: &Symbols,
+    outcomes: &Outcomes,
+    declared: Option<&Declared>,
+    focus: Focus,
+) -> String {
+    let folded = graph.fold(outcomes, focus);
+    let picture = Picture { selected: focus.selected, ..Picture::without_links(graph, &folded, symbols, outcomes) };
     with_style(&draw::graph::draw(&picture, declared).into_string())
 }
 

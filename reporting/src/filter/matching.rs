@@ -1,10 +1,10 @@
 //! Decides whether an event matches a filter.
 
-use std::borrow::Cow;
+use std::cmp::Ordering;
 
-use dacapo_core::{Event, EventId, glob, json};
+use dacapo_core::{Event, EventId, json};
 
-use super::{Bound, Comparison, EventOutcomes, Field, Filter, Value, What};
+use super::{Bound, Comparison, EventOutcomes, Field, Filter, Pattern, What, pattern::caseless};
 
 impl Filter {
     /// Whether the event matches. `outcomes` is read only by `service:` and `status:` terms.
@@ -25,10 +25,10 @@ impl What {
                     Field::Source => event.source.as_str(),
                     Field::Id => event.id.as_str(),
                 };
-                patterns.iter().any(|pattern| glob::matches(pattern, text))
+                patterns.iter().any(|pattern| pattern.matches(text))
             }
             Self::Service(patterns) => {
-                outcomes.services.iter().any(|name| patterns.iter().any(|pattern| glob::matches(pattern, name)))
+                outcomes.services.iter().any(|name| patterns.iter().any(|pattern| pattern.matches(name)))
             }
             Self::Status(statuses) => statuses.iter().any(|status| outcomes.statuses.contains(status)),
             Self::After(Bound::Position(position)) => event.position > *position,
@@ -37,57 +37,43 @@ impl What {
             Self::Before(Bound::Time(time)) => event.time < *time,
             // These bounds are resolved before any event is matched.
             Self::After(Bound::Since(_)) | Self::Before(Bound::Since(_)) => false,
-            Self::Payload { path, comparison, value } => {
+            Self::Payload { path, comparison, values } => {
                 let text = json::readable(event.data.as_str());
                 let Some(payload) = json::Value::of(&text) else { return false };
                 path.split('.')
                     .try_fold(&payload, |at, name| at.get(name))
-                    .is_some_and(|at| compares(at, *comparison, value))
+                    .is_some_and(|at| compares(at, *comparison, values))
             }
             // Many programs write `\u00e9` for `é`, which nobody types.
-            Self::Text(text) => {
+            Self::Text(patterns) => {
+                let is_in = |text: &str| {
+                    let text = caseless(text);
+                    patterns.iter().any(|pattern| pattern.occurs_in(&text))
+                };
                 let data = event.data.as_str();
-                let texts = [event.event_type.as_str(), event.key.as_str(), data];
-                texts.into_iter().any(|found| contains(found, text)) || contains(&json::unescaped(data), text)
+                [event.event_type.as_str(), event.key.as_str(), data].into_iter().any(is_in)
+                    || (data.contains('\\') && is_in(&json::unescaped(data)))
             }
         }
     }
 }
 
-/// Returns whether `found` contains `text`, ignoring case.
-fn contains(found: &str, text: &str) -> bool {
-    if found.is_ascii() && text.is_ascii() {
-        let (found, text) = (found.as_bytes(), text.as_bytes());
-        return text.is_empty() || found.windows(text.len()).any(|part| part.eq_ignore_ascii_case(text));
-    }
-    found.to_lowercase().contains(&text.to_lowercase())
-}
-
-/// Compares a field with a value. If their kinds differ, only `!=` holds. Numbers are compared exactly.
-fn compares(found: &json::Value<'_>, comparison: Comparison, value: &Value) -> bool {
-    let wanted = match value {
-        Value::Number(number) => Cow::Owned(number.to_string()),
-        Value::Text(text) => Cow::Borrowed(text.as_str()),
+/// Compares a field with values. Numbers are compared exactly. A text is greater or less only if it is a number.
+fn compares(found: &json::Value<'_>, comparison: Comparison, values: &[Pattern]) -> bool {
+    let text = match found {
+        json::Value::Text(text) => text.as_str().into_owned(),
+        other => other.to_string(),
     };
-    if let (json::Value::Number(found), Some(number)) = (found, json::Number::of(&wanted)) {
-        let order = found.cmp(&number);
-        return match comparison {
-            Comparison::Equal => order.is_eq(),
-            Comparison::Different => order.is_ne(),
-            Comparison::Greater => order.is_gt(),
-            Comparison::AtLeast => order.is_ge(),
-            Comparison::Less => order.is_lt(),
-            Comparison::AtMost => order.is_le(),
-        };
-    }
-    let is_like = || match (value, found) {
-        (Value::Number(_), _) => false,
-        (Value::Text(pattern), json::Value::Text(text)) => glob::matches(pattern, &text.as_str()),
-        (Value::Text(pattern), other) => glob::matches(pattern, &other.to_string()),
-    };
+    let order = |value: &Pattern| Some(json::Number::of(&text)?.cmp(&json::Number::of(value.literal()?)?));
+    let is_number = matches!(found, json::Value::Number(_));
+    let is_equal = |value: &Pattern| value.matches(&text) || (is_number && order(value).is_some_and(Ordering::is_eq));
+    let mut orders = values.iter().filter_map(order);
     match comparison {
-        Comparison::Equal => is_like(),
-        Comparison::Different => !is_like(),
-        _ => false,
+        Comparison::Equal => values.iter().any(is_equal),
+        Comparison::Different => !values.iter().any(is_equal),
+        Comparison::Greater => orders.any(Ordering::is_gt),
+        Comparison::AtLeast => orders.any(Ordering::is_ge),
+        Comparison::Less => orders.any(Ordering::is_lt),
+        Comparison::AtMost => orders.any(Ordering::is_le),
     }
 }

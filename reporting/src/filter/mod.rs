@@ -8,6 +8,7 @@
 mod clock;
 mod matching;
 mod parse;
+mod pattern;
 mod print;
 mod query;
 #[cfg(test)]
@@ -16,6 +17,8 @@ mod tests;
 use std::collections::BTreeSet;
 
 use dacapo_core::{NameError, Position, WallTime};
+
+pub use self::pattern::Pattern;
 
 /// For `--help`, and for the viewer's page of help.
 pub const HELP: &str = "\
@@ -32,15 +35,16 @@ Filters:
   pence>1000         a field of the payload, compared with = != > >= < <=
   after:, before:    a position (120), a time since the first event (12.5s), a
                      time today (18:04), or a date (2026-11-21,
-                     2026-11-21T08:15:00Z); after: includes the time, but not
-                     the position
+                     2026-11-21T08:15, in UTC unless a zone follows); after:
+                     includes the time, but not the position
   18:04              events of that minute today, in UTC; in another zone:
                      18:04+01:00
   ada, \"free text\"   events whose type, key or payload contains this text, in
                      capitals or not
 
 A space means \"and\", a comma \"or\", a minus sign before a condition \"not\",
-and * stands for any text.";
+and * stands for any text. Between quotation marks, a space or a comma is itself,
+and so is any character after a backslash.";
 
 /// A filter: every term must hold.
 #[derive(Debug, Clone, Default, PartialEq)]
@@ -62,9 +66,9 @@ pub struct Term {
 #[derive(Debug, Clone, PartialEq)]
 pub enum What {
     /// A part of the event; one of the patterns must match.
-    Field(Field, Vec<String>),
+    Field(Field, Vec<Pattern>),
     /// A service has handled the event, or is to handle it, and one of the patterns matches that service's name.
-    Service(Vec<String>),
+    Service(Vec<Pattern>),
     /// The event has one of these statuses with some service.
     Status(Vec<Status>),
     /// At or after a time, or after a position.
@@ -77,11 +81,11 @@ pub enum What {
         path: String,
         /// How it is compared.
         comparison: Comparison,
-        /// The value that it is compared with.
-        value: Value,
+        /// `!=` must hold for all of these values, and any other comparison for one.
+        values: Vec<Pattern>,
     },
-    /// The type, the key or the payload contains this text, ignoring case.
-    Text(String),
+    /// The type, the key or the payload contains one of these texts, ignoring case.
+    Text(Vec<Pattern>),
 }
 
 /// A part of an event.
@@ -200,15 +204,6 @@ impl Comparison {
     }
 }
 
-/// What a field of the payload is compared with.
-#[derive(Debug, Clone, PartialEq)]
-pub enum Value {
-    /// A number.
-    Number(f64),
-    /// A pattern, which only `=` and `!=` take; or the text of a number that has more digits than an `f64` holds.
-    Text(String),
-}
-
 /// What a filter needs to know about an event besides its content.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct EventOutcomes {
@@ -247,6 +242,9 @@ pub enum NoFilter {
     /// Larger or smaller than something that is not a number.
     #[error("{0:?} does not compare with a number; write for example pence>1000")]
     Number(String),
+    /// Digits with commas may be one number, or several.
+    #[error("{0:?} does not compare with a number; write pence=1000 for one, or pence=\"1\",\"2\" for either of two")]
+    Grouped(String),
     /// An open quotation mark.
     #[error("the closing quotation mark is missing")]
     Quote,
@@ -258,7 +256,12 @@ pub enum NoFilter {
 impl Filter {
     /// A filter for one exact value.
     pub(crate) fn of(field: Field, value: &str) -> Self {
-        Self { terms: vec![Term { negated: false, what: What::Field(field, vec![value.to_owned()]) }] }
+        Self { terms: vec![Term { negated: false, what: What::Field(field, vec![Pattern::exact(value)]) }] }
+    }
+
+    /// A filter for the events that contain a text.
+    pub(crate) fn of_text(text: &str) -> Self {
+        Self { terms: vec![Term { negated: false, what: What::Text(vec![Pattern::exact(text)]) }] }
     }
 
     /// Whether a bound counts from the log's first event.

@@ -3,7 +3,7 @@
 use dacapo_core::{Position, WallTime, duration, hooks::Clock as _, json::Number, system::SystemClock};
 use dacapo_picture::calendar;
 
-use super::{Bound, Comparison, Field, Filter, NoFilter, Status, Term, Value, What, clock};
+use super::{Bound, Comparison, Field, Filter, NoFilter, Pattern, Status, Term, What, clock};
 
 impl Filter {
     /// Reads a filter; several texts are read as if a space stood between them. A time such as `18:04` is one of today,
@@ -32,7 +32,7 @@ impl Filter {
     }
 }
 
-/// A character of a word, and whether it stood between quotation marks.
+/// A character of a word, and whether it stands for itself: between quotation marks, all do but an unescaped `*`.
 type Letter = (char, bool);
 
 /// Phones and text editors replace plain quotation marks with these.
@@ -65,7 +65,7 @@ fn split_words(text: &str) -> Result<Vec<Vec<Letter>>, NoFilter> {
                 }
             }
             letter => {
-                word.push((letter, quoted));
+                word.push((letter, quoted && letter != '*'));
                 in_word = true;
             }
         }
@@ -85,8 +85,13 @@ fn unquoted(letters: &[Letter]) -> String {
 }
 
 /// Splits at the commas that are not quoted, and drops empty parts.
-fn alternatives(letters: &[Letter]) -> Vec<String> {
-    letters.split(|letter| *letter == (',', false)).map(unquoted).filter(|part| !part.is_empty()).collect()
+fn alternatives(letters: &[Letter]) -> Vec<Pattern> {
+    let parts = letters.split(|letter| *letter == (',', false)).map(pattern);
+    parts.filter(|part| part.literal() != Some("")).collect()
+}
+
+fn pattern(letters: &[Letter]) -> Pattern {
+    Pattern { pieces: letters.split(|letter| *letter == ('*', false)).map(unquoted).collect() }
 }
 
 fn parse_term(word: &[Letter], now: WallTime) -> Result<Term, NoFilter> {
@@ -111,7 +116,9 @@ fn parse_what(word: &[Letter], body: &[Letter], now: WallTime) -> Result<What, N
         if begins_with_name && is_end_of_comparison(&text) {
             return Err(NoFilter::Number(text));
         }
-        return if text.is_empty() { Err(empty()) } else { Ok(What::Text(text)) };
+        // `1,000` is one text, since nobody searches for `000`.
+        let texts = if begins_with_name && is_grouped(&text) { vec![pattern(body)] } else { alternatives(body) };
+        return if texts.is_empty() { Err(empty()) } else { Ok(What::Text(texts)) };
     };
     let (name, value) = (unquoted(&body[..colon]), &body[colon + 1..]);
     let parts = alternatives(value);
@@ -123,7 +130,7 @@ fn parse_what(word: &[Letter], body: &[Letter], now: WallTime) -> Result<What, N
     }
     match name.as_str() {
         "service" => Ok(What::Service(parts)),
-        "status" => parts.iter().map(|part| status(part)).collect::<Result<_, _>>().map(What::Status),
+        "status" => parts.iter().map(status).collect::<Result<_, _>>().map(What::Status),
         "after" => parse_bound(&unquoted(value), now).map(What::After),
         "before" => parse_bound(&unquoted(value), now).map(What::Before),
         // A number before the colon is the hour of a time that is not valid.
@@ -140,29 +147,34 @@ fn is_end_of_comparison(text: &str) -> bool {
 
 /// Parses `path>number` or `path=text`. Returns `None` if the word has another form.
 fn parse_payload(body: &[Letter]) -> Result<Option<What>, NoFilter> {
-    let is_name = |letter: &Letter| !letter.1 && (letter.0.is_ascii_alphanumeric() || "_.".contains(letter.0));
+    let is_name = |(letter, quoted): &Letter| *quoted || *letter == '"' || is_of_path(*letter);
     let end = body.iter().position(|letter| !is_name(letter)).unwrap_or(body.len());
+    let path = unquoted(&body[..end]);
     let sign: String =
         body[end..].iter().take(2).take_while(|(_, quoted)| !quoted).map(|(letter, _)| *letter).collect();
-    let Some(comparison) = Comparison::ALL.into_iter().find(|one| end > 0 && sign.starts_with(one.sign())) else {
+    let Some(comparison) = Comparison::ALL.into_iter().find(|one| !path.is_empty() && sign.starts_with(one.sign()))
+    else {
         return Ok(None);
     };
     let rest = &body[end + comparison.sign().len()..];
-    let text = unquoted(rest);
-    if text.is_empty() {
+    let values = alternatives(rest);
+    if values.is_empty() {
         return Err(NoFilter::Empty(unquoted(body)));
     }
-    let is_quoted = rest.first() == Some(&('"', false));
-    let value = match exact_f64(&text).filter(|_| !is_quoted) {
-        Some(number) => Value::Number(number),
-        None if !is_quoted && is_grouped(&text) => return Err(NoFilter::Number(unquoted(body))),
-        // Any text can be equal or different. Only a number, such as one too long for an `f64`, can be greater or less.
-        None if matches!(comparison, Comparison::Equal | Comparison::Different) || Number::of(&text).is_some() => {
-            Value::Text(text)
-        }
-        None => return Err(NoFilter::Number(unquoted(body))),
-    };
-    Ok(Some(What::Payload { path: unquoted(&body[..end]), comparison, value }))
+    if !rest.contains(&('"', false)) && is_grouped(&unquoted(rest)) {
+        return Err(NoFilter::Grouped(unquoted(body)));
+    }
+    // Any text can be equal or different. Only a number can be greater or less.
+    let are_numbers = values.iter().all(|value| value.literal().and_then(Number::of).is_some());
+    if !are_numbers && !matches!(comparison, Comparison::Equal | Comparison::Different) {
+        return Err(NoFilter::Number(unquoted(body)));
+    }
+    Ok(Some(What::Payload { path, comparison, values }))
+}
+
+/// Whether the name of a field may have this character without quotation marks.
+pub(super) fn is_of_path(letter: char) -> bool {
+    letter.is_ascii_alphanumeric() || "_.-$@".contains(letter) || !letter.is_ascii()
 }
 
 /// Returns whether `text` is digits with commas or apostrophes between them, such as `1,000`. The language does not read
@@ -174,19 +186,14 @@ pub(super) fn is_grouped(text: &str) -> bool {
         && text.chars().all(|letter| letter.is_ascii_digit() || letter == '.' || is_mark(letter))
 }
 
-/// Parses a number, if an `f64` holds every digit of it.
-pub(super) fn exact_f64(text: &str) -> Option<f64> {
-    let exact = Number::of(text)?;
-    text.parse().ok().filter(|short: &f64| Number::of(&short.to_string()) == Some(exact))
-}
-
-fn status(text: &str) -> Result<Status, NoFilter> {
-    Status::ALL.into_iter().find(|one| one.name() == text).ok_or_else(|| NoFilter::Status(text.to_owned()))
+fn status(name: &Pattern) -> Result<Status, NoFilter> {
+    let found = Status::ALL.into_iter().find(|one| name.literal() == Some(one.name()));
+    found.ok_or_else(|| NoFilter::Status(name.pieces.join("*")))
 }
 
 fn parse_bound(text: &str, now: WallTime) -> Result<Bound, NoFilter> {
     let position = || text.parse().ok().map(|position| Bound::Position(Position(position)));
-    let time = || calendar::parse(text).or_else(|| Some(clock::span(text, now)?.0)).map(Bound::Time);
+    let time = || calendar::parse_in_utc(text).or_else(|| Some(clock::span(text, now)?.0)).map(Bound::Time);
     position().or_else(|| since(text).map(Bound::Since)).or_else(time).ok_or_else(|| NoFilter::Bound(text.to_owned()))
 }
 

@@ -3,8 +3,8 @@
 use std::fmt;
 
 use super::{
-    Bound, Filter, Status, Term, Value, What,
-    parse::{CURLY, exact_f64, format_time, is_grouped},
+    Bound, Filter, Pattern, Status, Term, What,
+    parse::{CURLY, format_time, is_grouped, is_of_path},
 };
 
 impl fmt::Display for Filter {
@@ -33,8 +33,14 @@ impl fmt::Display for Term {
             }
             What::After(bound) => write!(f, "after:{bound}"),
             What::Before(bound) => write!(f, "before:{bound}"),
-            What::Payload { path, comparison, value } => write!(f, "{path}{}{value}", comparison.sign()),
-            What::Text(text) => quoted(text).fmt(f),
+            What::Payload { path, comparison, values } => {
+                let is_plain = !path.starts_with('-') && path.chars().all(|it| is_of_path(it) && is_plain(it));
+                let path = if is_plain { path.clone() } else { quoted(&Pattern::exact(path)) };
+                // `=1,2` would be refused as a grouped number.
+                let values = if is_grouped(&list(values)) { quoted_list(values) } else { list(values) };
+                write!(f, "{path}{}{values}", comparison.sign())
+            }
+            What::Text(texts) => quoted_list(texts).fmt(f),
         }
     }
 }
@@ -52,28 +58,24 @@ impl fmt::Display for Bound {
     }
 }
 
-impl fmt::Display for Value {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Number(number) => number.fmt(f),
-            // `=12` would be read as a number, and `=1'000` refused as one.
-            Self::Text(text) if exact_f64(text).is_some() || is_grouped(text) => quoted(text).fmt(f),
-            Self::Text(text) => quote_if_needed(text).fmt(f),
-        }
-    }
+fn list(values: &[Pattern]) -> String {
+    values.iter().map(quote_if_needed).collect::<Vec<_>>().join(",")
 }
 
-fn list(values: &[String]) -> String {
-    values.iter().map(|text| quote_if_needed(text)).collect::<Vec<_>>().join(",")
+fn quoted_list(values: &[Pattern]) -> String {
+    values.iter().map(quoted).collect::<Vec<_>>().join(",")
 }
 
-/// Quotes a value if it contains a character that has a meaning in the language.
-fn quote_if_needed(text: &str) -> String {
-    let is_plain =
-        |letter: char| !letter.is_whitespace() && !matches!(letter, '"' | ',' | '\\' | '=') && !CURLY.contains(&letter);
-    if text.chars().all(is_plain) { text.to_owned() } else { quoted(text) }
+fn quote_if_needed(value: &Pattern) -> String {
+    if value.pieces.concat().chars().all(is_plain) { value.pieces.join("*") } else { quoted(value) }
 }
 
-fn quoted(text: &str) -> String {
-    format!("\"{}\"", text.replace('\\', "\\\\").replace('"', "\\\""))
+/// Whether a character of a value has no meaning in the language.
+fn is_plain(letter: char) -> bool {
+    !letter.is_whitespace() && !matches!(letter, '"' | ',' | '\\' | '=' | '*') && !CURLY.contains(&letter)
+}
+
+fn quoted(value: &Pattern) -> String {
+    let escaped = |piece: &String| piece.replace('\\', "\\\\").replace('"', "\\\"").replace('*', "\\*");
+    format!("\"{}\"", value.pieces.iter().map(escaped).collect::<Vec<_>>().join("*"))
 }

@@ -1,8 +1,8 @@
 //! Turns the part of a filter that a store's indexes can answer into a query.
 
-use dacapo_core::{CorrelationId, EventId, EventType, Key, NameError, Position, Source, glob, store::Query};
+use dacapo_core::{CorrelationId, EventId, EventType, Key, NameError, Position, Source, store::Query};
 
-use super::{Bound, Field, Filter, NoFilter, Term, What};
+use super::{Bound, Field, Filter, NoFilter, Pattern, Term, What};
 
 impl Filter {
     /// Returns a query that finds all matching events, and possibly more. Patterns of types are expanded with `known`, the
@@ -11,11 +11,11 @@ impl Filter {
         let mut query = Query::default();
         for Term { what, .. } in self.terms.iter().filter(|term| !term.negated) {
             match what {
-                What::Field(field, values) if values.iter().all(|value| !value.contains('*')) => {
+                What::Field(field, values) if values.iter().all(|value| value.literal().is_some()) => {
                     add_values(&mut query, *field, values)?;
                 }
                 What::Field(Field::Type, patterns) if query.types.is_empty() => {
-                    let fits = |name: &&EventType| patterns.iter().any(|pattern| glob::matches(pattern, name.as_str()));
+                    let fits = |name: &&EventType| patterns.iter().any(|pattern| pattern.matches(name.as_str()));
                     query.types = known.unwrap_or_default().iter().filter(fits).cloned().collect();
                     if known.is_some() && query.types.is_empty() {
                         // An empty list would mean every type. So query the patterns themselves, which are not the type of any event.
@@ -47,8 +47,9 @@ impl Filter {
 }
 
 /// Adds exact values to the query. A query takes several types, but only one value of any other field.
-fn add_values(query: &mut Query, field: Field, values: &[String]) -> Result<(), NameError> {
-    match (field, values) {
+fn add_values(query: &mut Query, field: Field, values: &[Pattern]) -> Result<(), NameError> {
+    let values: Vec<String> = values.iter().map(|value| value.pieces.join("*")).collect();
+    match (field, &values[..]) {
         (Field::Type, values) if query.types.is_empty() => {
             query.types = values.iter().map(|value| EventType::new(value.clone())).collect::<Result<_, _>>()?;
         }

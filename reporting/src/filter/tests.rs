@@ -1,8 +1,6 @@
 //! The language: what is meant by what, and that writing and reading are inverse.
 
-use dacapo_core::{
-    CorrelationId, Data, Event, EventId, EventType, Key, NewEvent, Position, Source, Version, WallTime, glob,
-};
+use dacapo_core::{CorrelationId, Data, Event, EventId, EventType, Key, NewEvent, Position, Source, Version, WallTime};
 use proptest::{collection::vec, prelude::*};
 
 use super::*;
@@ -40,13 +38,14 @@ fn a_time_is_one_of_today_in_its_zone() {
     for (typed, meant) in [
         ("18:04", "after:2026-03-10T18:04:00Z before:2026-03-10T18:05:00Z"),
         ("8:04:59", "after:2026-03-10T08:04:59Z before:2026-03-10T08:05:00Z"),
+        ("after:2027-01-05T06:24", "after:2027-01-05T06:24:00Z"),
         ("before:23:45", "before:2026-03-10T23:45:00Z"),
         ("after:18:04+05:30", "after:2026-03-11T12:34:00Z"),
         ("after:18:04-08:00", "after:2026-03-11T02:04:00Z"),
     ] {
         assert_eq!(Filter::parse_at(&[typed], now), Ok(filter(meant)), "{typed}");
     }
-    assert_eq!(filter("\"18:04\"").terms[0].what, What::Text("18:04".to_owned()));
+    assert_eq!(filter("\"18:04\"").terms[0].what, What::Text(vec![Pattern::exact("18:04")]));
     for typed in ["24:00", "18:60", "-18:04", "18:04-18:10"] {
         assert_eq!(Filter::parse_at(&[typed], now), Err(NoFilter::Bound(typed.to_owned())));
     }
@@ -79,6 +78,24 @@ fn terms_are_read_as_the_help_says() {
     for text in
         ["key:acc", "-key:acc-7", "type:Pending*", "cause:e-8", "after:12", "before:12", "moon", "pence>100", "sum=1"]
     {
+        assert!(!matches(text), "{text}");
+    }
+}
+
+#[test]
+fn commas_and_stars_work_in_every_term_and_every_alphabet() {
+    let data = r#"{"city":"Bath","ship-to":"x1","zip":"10001","note":"fragile glass, 1,000","город":"Москва",
+        "first name":"ΟΔΟΣΑ Straße İzmir Cafe\u0301"}"#;
+    let event = Event { data: Data::from_text(data).expect("is JSON"), ..event() };
+    let matches = |text: &str| filter(text).matches(&event, &EventOutcomes::default());
+    for text in [
+        "city=Leeds,Bath city!=Leeds,York leeds,bath",
+        "frag*glass ship-to=x1 zip=10001 zip>10000 1,000",
+        "город=Моск* МОСКВА \"first name\"=*Straße* οδος STRASSE izmir café",
+    ] {
+        assert!(matches(text), "{text}");
+    }
+    for text in ["city!=Leeds,Bath", "city=\"Leeds,Bath\"", "glass*frag", r#""frag\*glass""#, "zip=10001.0", "2,000"] {
         assert!(!matches(text), "{text}");
     }
 }
@@ -176,11 +193,13 @@ fn what_is_no_filter_is_told_why() {
 
 #[test]
 fn globs_match_anywhere() {
+    let matches =
+        |pattern: &str, text| Pattern { pieces: pattern.split('*').map(str::to_owned).collect() }.matches(text);
     for (pattern, text) in [("*", ""), ("a*", "a"), ("*c", "abc"), ("a*b*c", "aXbYc"), ("a**c", "abc")] {
-        assert!(glob::matches(pattern, text), "{pattern} {text}");
+        assert!(matches(pattern, text), "{pattern} {text}");
     }
     for (pattern, text) in [("a", "ab"), ("a*c", "ab"), ("a*b*b", "ab"), ("*a*", "b")] {
-        assert!(!glob::matches(pattern, text), "{pattern} {text}");
+        assert!(!matches(pattern, text), "{pattern} {text}");
     }
 }
 
@@ -196,30 +215,28 @@ fn bounds() -> impl Strategy<Value = Bound> {
     ]
 }
 
-fn values() -> impl Strategy<Value = Value> {
-    let number = any::<f64>().prop_filter("finite", |number| number.is_finite());
-    prop_oneof![number.prop_map(Value::Number), text().prop_map(Value::Text)]
+fn patterns() -> impl Strategy<Value = Vec<Pattern>> {
+    vec(vec(text(), 1..3).prop_map(|pieces| Pattern { pieces }), 1..4)
 }
 
 fn payloads() -> impl Strategy<Value = What> {
-    ("[a-z_][a-z0-9_.]{0,8}", 0..6_usize, values()).prop_map(|(path, sign, value)| {
-        let comparison = match value {
-            Value::Number(_) => Comparison::ALL[sign],
-            Value::Text(_) => [Comparison::Equal, Comparison::Different][sign % 2],
-        };
-        What::Payload { path, comparison, value }
+    let numbers = vec(any::<i64>().prop_map(|number| Pattern::exact(&number.to_string())), 1..3);
+    (text(), 0..6_usize, numbers, patterns()).prop_map(|(path, sign, numbers, texts)| {
+        let comparison = Comparison::ALL[sign];
+        let values = if matches!(comparison, Comparison::Equal | Comparison::Different) { texts } else { numbers };
+        What::Payload { path, comparison, values }
     })
 }
 
 fn terms() -> impl Strategy<Value = Term> {
     let what = prop_oneof![
-        (0..6_usize, vec(text(), 1..4)).prop_map(|(field, values)| What::Field(Field::ALL[field], values)),
-        vec(text(), 1..3).prop_map(What::Service),
+        (0..6_usize, patterns()).prop_map(|(field, values)| What::Field(Field::ALL[field], values)),
+        patterns().prop_map(What::Service),
         vec(0..6_usize, 1..4).prop_map(|all| What::Status(all.into_iter().map(|one| Status::ALL[one]).collect())),
         bounds().prop_map(What::After),
         bounds().prop_map(What::Before),
         payloads(),
-        text().prop_map(What::Text),
+        patterns().prop_map(What::Text),
     ];
     (any::<bool>(), what).prop_map(|(negated, what)| Term { negated, what })
 }

@@ -23,12 +23,12 @@ use dacapo_picture::{
 use petgraph::{
     Direction,
     graph::{DiGraph, NodeIndex},
-    visit::{Dfs, Reversed},
+    visit::Dfs,
 };
 
 use crate::{forgery, log::Log};
 pub(crate) use branches::{Branches, Line, Mark};
-pub use fold::{Drawn, FoldKind, Folded, Folding};
+pub use fold::{Drawn, Focus, Folded};
 pub use problems::Problem;
 
 /// An event in the graph.
@@ -42,6 +42,8 @@ pub struct Node {
     pub since_cause_us: Option<i64>,
     /// What is wrong with it.
     pub problems: Vec<Problem>,
+    /// Wall time since the graph's earliest event, in microseconds.
+    pub since_start_us: u64,
     /// It is on the critical path.
     pub critical: bool,
 }
@@ -80,6 +82,7 @@ impl Graph {
         for _ in &events {
             causes.add_node(());
         }
+        let start = events.iter().map(|event| event.time.0).min().unwrap_or_default();
         let mut nodes: Vec<Node> = Vec::with_capacity(events.len());
         for (index, (event, cause)) in events.iter().zip(dacapo_picture::causes::among(&events)).enumerate() {
             if let Some(cause) = cause {
@@ -92,6 +95,7 @@ impl Graph {
                 event: Arc::clone(event),
                 index,
                 since_cause_us: since,
+                since_start_us: event.time.0 - start,
                 problems: Vec::new(),
                 critical: false,
             });
@@ -181,19 +185,6 @@ impl Graph {
         roots
     }
 
-    /// The direct and indirect causes of an event, in order of position.
-    pub(crate) fn ancestors(&self, index: usize) -> Vec<usize> {
-        let reversed = Reversed(&self.causes);
-        let mut search = Dfs::new(reversed, NodeIndex::new(index));
-        let mut found = Vec::new();
-        while let Some(node) = search.next(reversed) {
-            found.push(node.index());
-        }
-        found.retain(|one| *one != index);
-        found.sort_unstable();
-        found
-    }
-
     /// The chain of causes that ends with the latest event, and so explains the total duration.
     pub(crate) fn critical_path(&self) -> Vec<usize> {
         let last = self.nodes.iter().max_by_key(|node| (node.event.time, node.event.position));
@@ -241,8 +232,7 @@ impl Graph {
 
     /// From the first event to the last one by the wall clock, in microseconds.
     pub(crate) fn duration_us(&self) -> u64 {
-        let times = self.nodes.iter().map(|node| node.event.time.0);
-        times.clone().max().unwrap_or_default() - times.min().unwrap_or_default()
+        self.nodes.iter().map(|node| node.since_start_us).max().unwrap_or_default()
     }
 
     /// Everything that is wrong, in order of position.

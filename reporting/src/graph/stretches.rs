@@ -14,11 +14,8 @@ use crate::tree;
 /// The middle repetitions of a stretch. Events are named by their indices.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Stretch {
-    pub(crate) first: usize,
     /// The event of the spine that follows them.
     pub(crate) next: usize,
-    /// Without branches it is a plain chain.
-    pub(crate) has_branches: bool,
 }
 
 impl Graph {
@@ -48,8 +45,7 @@ impl Graph {
                 at = next;
             }
             for middle in repeats::middles(&shapes) {
-                let (first, next) = (spine[middle.start], spine[middle.end]);
-                let stretch = Stretch { first, next, has_branches: sizes[first] - sizes[next] > middle.len() };
+                let stretch = Stretch { next: spine[middle.end] };
                 stretches.extend(spine[middle].iter().map(|index| (*index, stretch)));
             }
         }

@@ -4,6 +4,7 @@ use dacapo_core::{CorrelationId, Data, EventType, NewEvent, Source, Version, Wal
 use proptest::prelude::*;
 
 use super::*;
+use crate::outcomes::Outcomes;
 
 /// `(position, cause)`: events `e-<position>` on keys of their own, a millisecond apart.
 fn events(causes: &[(u64, Option<u64>)]) -> Vec<Arc<Event>> {
@@ -37,7 +38,6 @@ fn a_correlation_with_several_roots_is_a_forest() {
     let graph = graph(&[(1, None), (2, None), (3, Some(1)), (4, Some(3)), (5, Some(1))]);
     assert_eq!(graph.roots(), [0, 1]);
     assert_eq!(graph.effects(0), [2, 4]);
-    assert_eq!(graph.ancestors(3), [0, 2]);
     assert_eq!(graph.critical_path(), [0, 4]);
     assert_eq!((graph.depth(), graph.duration_us()), (2, 4_000));
     assert_eq!(graph.nodes()[3].since_cause_us, Some(1_000));
@@ -56,53 +56,40 @@ fn orphans_circles_and_effects_before_causes_are_told() {
     assert!(Graph::of(&events(&[(1, Some(99))]), &elsewhere).problems().next().is_none(), "its cause is in the log");
 }
 
-#[test]
-fn wide_fan_outs_and_long_chains_fold_and_open() {
-    let mut wide = vec![(1, None)];
-    wide.extend((2..40).map(|position| (position, Some(1))));
-    let wide = graph(&wide);
-    let folded = wide.fold(&Folding::default());
-    assert_eq!((folded.drawn.len(), folded.hidden()), (1 + 7 + 1, 31));
-    assert!(folded.shown().contains_key(&38), "what is critical is shown");
-    let open = Folding { open: [Position(1)].into(), ..Folding::default() };
-    assert_eq!(wide.fold(&open).hidden(), 0);
-
-    let mut long = vec![(1, None)];
-    long.extend((2..30).map(|position| (position, Some(position - 1))));
-    let long = graph(&long);
-    let folded = long.fold(&Folding::default());
-    assert_eq!((folded.drawn.len(), folded.hidden()), (3, 27));
-    assert_eq!(folded.edges, [(0, 1), (1, 2)]);
-    assert_eq!(long.fold(&open).drawn.len(), 4, "opened at its first event, it folds below the next");
+fn part(graph: &Graph, part: usize) -> Folded {
+    graph.fold(&Outcomes::default(), Focus { part: Some(part), selected: None })
 }
 
 #[test]
-fn a_problem_is_never_folded_into_a_chain() {
-    let mut long: Vec<(u64, Option<u64>)> = vec![(1, None)];
-    long.extend((2..30).map(|position| (position, Some(position - 1))));
-    long.extend([(30, Some(31)), (31, Some(29))]);
-    let graph = graph(&long);
-    assert!(graph.fold(&Folding::default()).shown().contains_key(&29));
+fn only_what_does_not_fit_is_folded() {
+    let chain = |length| graph(&(1..=length).map(|at| (at, Some(at - 1).filter(|_| at > 1))).collect::<Vec<_>>());
+    let fan = |effects| graph(&(0..=effects).map(|at| (at + 1, Some(1).filter(|_| at > 0))).collect::<Vec<_>>());
+    let sizes = [chain(7), chain(50), chain(400), fan(8), fan(100)].map(|graph| part(&graph, 0));
+    assert_eq!(sizes.map(|it| (it.drawn.len(), it.parts)), [(7, 1), (50, 1), (52, 8), (9, 1), (11, 13)]);
 }
 
 proptest! {
     #[test]
-    fn every_event_is_drawn_or_folded_exactly_once(
+    fn each_part_accounts_for_every_event_and_shows_the_wrong_ones(
         causes in proptest::collection::vec(proptest::option::weighted(0.9, 1..160_u64), 1..150),
-        drawn_max in 3..200_usize,
+        is_sound: bool,
     ) {
-        let causes: Vec<(u64, Option<u64>)> = (1..).zip(causes).collect();
-        let graph = graph(&causes);
-        let folded = graph.fold(&Folding { drawn_max, ..Folding::default() });
-        let mut all: Vec<usize> = Vec::new();
-        for drawn in &folded.drawn {
-            match drawn {
-                Drawn::Event(index) => all.push(*index),
-                Drawn::Fold { members, .. } => all.extend(members),
+        let earlier = |at: u64, cause: Option<u64>| cause.map(|cause| cause % at).filter(|cause| *cause > 0);
+        let causes = (1..).zip(causes).map(|(at, cause)| (at, if is_sound { earlier(at, cause) } else { cause }));
+        let graph = graph(&causes.collect::<Vec<_>>());
+        for number in 0..part(&graph, 0).parts {
+            let folded = part(&graph, number);
+            let mut all: Vec<usize> = folded.shown().into_keys().collect();
+            for drawn in &folded.drawn {
+                let Drawn::Fold { members, part: opens } = drawn else { continue };
+                let opened = part(&graph, *opens).shown();
+                prop_assert!(members.iter().any(|index| opened.contains_key(index)));
+                prop_assert!(members.iter().all(|index| !graph.is_wrong(&graph.nodes()[*index])));
+                all.extend(members);
             }
+            all.sort_unstable();
+            prop_assert_eq!(all, (0..graph.nodes().len()).collect::<Vec<_>>());
+            prop_assert!(folded.edges.iter().all(|(from, to)| from.max(to) < &folded.drawn.len()));
         }
-        all.sort_unstable();
-        prop_assert_eq!(all, (0..causes.len()).collect::<Vec<_>>());
-        prop_assert!(folded.edges.iter().all(|(from, to)| from.max(to) < &folded.drawn.len()));
     }
 }

@@ -60,6 +60,7 @@ pub(super) fn list(
             div.card.bad { h3 { (problem.invariant) ": 1 violated" } p { bdi { (problem.message) } " " (id(context, &problem.id)) } }
         }
         (cause_cards(context, &found, judged.map(|judged| (judged, &rows[..])), bus)?)
+        (ended_calls(context, &found))
         (timer_cards(context, overview))
         (other_cards(context, overview))
         @if let Some(judged) = judged { (judged.blind_spots(context, &rows)?) }
@@ -97,7 +98,7 @@ pub(super) fn cause_cards(
             div.card.bad[is_bad].warn[!is_bad] {
                 h3 {
                     @if !cause.ids.is_empty() { a.chip.bad href=(link) { (found.share_of(cause)) } " " }
-                    @else if !cause.keys.is_empty() { span.chip { (count(cause.keys.len() as u64, "key", "keys")) } " " }
+                    @else if !cause.keys.is_empty() { span.chip { (key_count(cause)) } " " }
                     (cause.words())
                     @if let Some(since) = cause.since { " " span.faint.small { "since " (parts::since(context, since)) } }
                 }
@@ -114,21 +115,40 @@ pub(super) fn cause_cards(
 }
 
 fn cause_details(context: &PageContext<'_>, cause: &Cause, link: &str, bus: Option<&dyn RunningBus>) -> Html {
-    let service =
-        cause.reason.as_ref().and_then(Reason::service).map(|service| context.link(&["service", service.as_str()]));
+    let service = cause
+        .reason
+        .as_ref()
+        .and_then(Reason::service)
+        .map(|service| context.link(&["service", service.as_str()]) + "#lanes");
     let last = cause.example.as_ref().filter(|wait| wait.reason.is_final() && wait.event.data.as_str() != "null");
     html! {
         @if let Some(Reason::Parked { error, .. }) = &cause.reason { p.error { bdi { (error) } } }
         @if let Some(wait) = last { p.faint { a href=(context.event(&wait.event)) { (wait.event.event_type) } " " bdi { (summary(context.declared, &wait.event)) } } }
         @if cause.ids.is_empty() { ul.ids {
             @for key in cause.keys.iter().take(NAMED_MAX) { li { (id(context, key.as_str())) } }
-            @if cause.keys.len() > NAMED_MAX { li { a href=[service] { "and " (grouped((cause.keys.len() - NAMED_MAX) as u64)) " more" } } }
-        } } @else { (ids(context, &cause.ids, link)) }
+            @if cause.keys.len() > NAMED_MAX { li { a href=[&service] { "and " (grouped((cause.keys.len() - NAMED_MAX) as u64)) " more" } } }
+        } } @else {
+            (ids(context, &cause.ids, link))
+            @if let Some(Reason::Paused { .. } | Reason::NoInstance { .. }) = cause.reason { p { "Waiting for it: " a href=[&service] { (key_count(cause)) } } }
+        }
         @if let (Some(Reason::Parked { service, .. }), Some(key)) = (&cause.reason, cause.keys.first()) {
             (parts::retry(context, service, key, bus))
             @if cause.keys.len() > 1 && context.live { p.faint { "The page of " (parts::service(context, service.as_str())) " has the command for each key." } }
         }
     }
+}
+
+fn key_count(cause: &Cause) -> String {
+    let keys = count(cause.keys.len() as u64, "key", "keys");
+    if cause.lacks_keys { format!("at least {keys}") } else { keys }
+}
+
+/// Renders a line for each ending of the workflows that had a call of unknown effect.
+fn ended_calls(context: &PageContext<'_>, found: &Attention) -> Html {
+    html! { @for ((outside, ending), keys) in &found.ended_calls { details.twin {
+        summary { (count(keys.len() as u64, "workflow", "workflows")) " ended with " strong { (ending) } " after a call to " (outside) " of unknown effect" }
+        ul.ids { @for key in keys { li { (id(context, key.as_str())) } } }
+    } } }
 }
 
 /// Renders the oldest ids of a group, and a link to all.

@@ -3,7 +3,7 @@
 use std::{collections::BTreeSet, sync::Arc};
 
 use dacapo_check::history::waits_among;
-use dacapo_core::{CorrelationId, Event, Position, uri::encoded};
+use dacapo_core::{CorrelationId, Event, uri::encoded};
 use dacapo_picture::{
     frame::{figure, zoomable},
     words::{count, grouped, span},
@@ -12,7 +12,7 @@ use maud::{Html, html};
 
 use super::{
     PageContext, PageError,
-    branches::{self, Tree, positions, selected_position},
+    branches::{self, Tree, selected_position},
     event_table,
     frame::{Head, page},
     parts,
@@ -22,8 +22,8 @@ use super::{
 use crate::{
     ask::Ask,
     draw,
-    filter::Filter,
-    graph::Graph,
+    filter::{Field, Filter},
+    graph::{Focus, Graph},
     log::LogError,
     outcomes::{Outcomes, State},
     progress::{Obstacles, Progress, beginning},
@@ -32,8 +32,6 @@ use crate::{
 
 /// At most this many rows of a list are shown on one page.
 const ROWS: usize = 500;
-/// The graph keeps the paths to at most this many wrong events visible.
-const WRONG_MAX: usize = 3;
 
 /// The values of `?view=`, with their names. Any other value selects the first.
 const TABS: [(&str, &str); 3] = [("rails", "Causes"), ("graph", "Graph"), ("table", "Table")];
@@ -77,7 +75,7 @@ pub fn show(context: &mut PageContext<'_>, id: &str, ask: &Ask) -> Result<Html, 
         p.faint { @if about.is_some() { (first) " and its effects, " } span.mono { (correlation) } " " (parts::workflow_button(context, beginning(&all.events))) }
         @if all.more {
             p.alert { "This correlation has more than " (grouped(all.events.len() as u64)) " events; the first ones are shown. "
-                a href=(context.table(&format!("corr:\"{correlation}\""))) { "Show all in the table" } "." }
+                a href=(context.table_of(Field::Correlation, id)) { "Show all in the table" } "." }
         }
     };
     let body = selected(context, &selection, ask, &above)?;
@@ -110,11 +108,12 @@ pub(crate) fn selected(
     let violations = Violations::find(context, all, None)?;
     // The tree needs the causes of the matching events too. The other views show only the matches.
     let shown = if view == "rails" { branches::with_causes(all, &matches) } else { events.clone() };
-    let graph = &graph_of(context, &shown)?.with_breaking(violations.positions());
+    let graph = &Graph::in_log(context.log, context.declared, &shown)?.with_breaking(violations.positions());
     let obstacles = Obstacles::among(context.log.store(), &context.standing, all)?;
     let waits = &waits_among(context.log.store(), &context.standing, all, &obstacles)?;
     let progress = obstacles.worst_of(all).map(|obstacle| obstacle.progress);
     let on = selected_position(ask).map_or_default(|on| format!("&on={on}"));
+    let part = focus(ask).part.map_or_default(|part| format!("&part={}", part + 1));
     let address = |view: &str, more: &str| {
         format!("{}?view={view}{}&q={}{on}{more}", selection.link, selection.kept, encoded(text))
     };
@@ -132,7 +131,7 @@ pub(crate) fn selected(
             (summary(graph, outcomes, progress, violations.worst_label()))
             form.within method="get" action=(selection.link) role="search" aria-label="These events" {
                 input type="hidden" name="view" value=(view);
-                @for (name, value) in ask.parameters.iter().filter(|(name, _)| !["view", "q", "open", "close", "on", "page", "as"].contains(&name.as_str())) {
+                @for (name, value) in ask.parameters.iter().filter(|(name, _)| !["view", "q", "open", "close", "on", "page", "part", "as"].contains(&name.as_str())) {
                     input type="hidden" name=(name) value=(value);
                 }
                 input #within name="q" type="search" value=(text) spellcheck="false" placeholder="filter these events" aria-label="Filter these events";
@@ -145,31 +144,19 @@ pub(crate) fn selected(
             @for (number, (one, name)) in (1..).zip(TABS) { a href=(address(one, "")) aria-current=[(one == view).then_some("page")] data-key=(number) { (name) } }
             span.grow {}
             @if selection.has_files { @for (format, name) in [("svg", "SVG"), ("dot", "DOT"), ("jsonl", "JSON Lines")] {
-                a.small href=(address(view, &format!("&as={format}"))) download { (name) }
+                a.small href=(address(view, &format!("{part}&as={format}"))) download { (name) }
             } }
         }
         @match view {
             _ if events.is_empty() => p.empty { "No event matches the filter." },
             "graph" => {
-                (zoomable("Causation graph; arrow keys move it", &picture(context, graph, outcomes, ask, &|more| address(view, more))))
-                (legend(context, graph))
+                (picture(context, graph, outcomes, focus(ask), &|more| address(view, more)))
                 details.twin { summary { "As text" } pre tabindex="0" { @for line in tree::folded_lines(graph) { (line) "\n" } } }
             }
             "table" => (table(context, &events, outcomes, ask, &|more| address(view, more))),
             _ => (Tree { annotator, graph, matches, ask, address: &|more| address(view, more) }.show()),
         }
     })
-}
-
-/// Builds the graph of some events. An event whose cause is elsewhere in the log is not an orphan.
-pub(crate) fn graph_of(context: &mut PageContext<'_>, events: &[Arc<Event>]) -> Result<Graph, PageError> {
-    Ok(Graph::in_log(context.log, context.declared, events)?)
-}
-
-/// Builds the graph of some events, and marks those that have broken a rule.
-pub(crate) fn judged_graph_of(context: &mut PageContext<'_>, events: &[Arc<Event>]) -> Result<Graph, PageError> {
-    let violations = Violations::find(context, events, None)?;
-    Ok(graph_of(context, events)?.with_breaking(violations.positions()))
 }
 
 /// Renders the figures of a selection. `verdict` is "violated" or "stuck", and `progress` is the worst wait of its events.
@@ -227,35 +214,43 @@ fn table(
     }
 }
 
-/// Draws the folded graph, with a link that opens each fold.
-pub(crate) fn picture(
+/// Reads which part of a graph the URL asks for. There, parts are counted from 1.
+pub(crate) fn focus(ask: &Ask) -> Focus {
+    let part = ask.get("part").and_then(|text| text.parse::<usize>().ok()?.checked_sub(1));
+    Focus { part, selected: selected_position(ask) }
+}
+
+/// Draws a part of the graph, with links to the others.
+fn picture(
     context: &PageContext<'_>,
     graph: &Graph,
     outcomes: &Outcomes,
-    ask: &Ask,
+    focus: Focus,
     address: &dyn Fn(&str) -> String,
 ) -> Html {
-    let (opened, selected) = (positions(ask, "open"), selected_position(ask));
-    let is_parked =
-        |at: Position| outcomes.of(at).iter().any(|handling| matches!(handling.state, State::Parked { .. }));
-    let wrong =
-        graph.nodes().iter().filter(|node| graph.is_wrong(node) || is_parked(node.event.position)).take(WRONG_MAX);
-    let shown = wrong.chain(graph.nodes().iter().filter(|node| Some(node.event.position) == selected));
-    let folded = graph.fold_to_width(&opened, &shown.map(|node| node.index).collect::<Vec<_>>());
-    let open_params = opened.iter().fold(String::new(), |open_params, at| open_params + "&open=" + &at.to_string());
+    let folded = graph.fold(outcomes, focus);
+    let link = |part: usize| address(&format!("&part={}", part + 1));
     let picture = draw::graph::Picture {
         graph,
         folded: &folded,
         symbols: &context.symbols,
         outcomes,
         event: &|node| Some(context.event(&node.event)),
-        open: &|at| Some(address(&format!("{open_params}&open={at}"))),
-        selected,
+        open: &|part| Some(link(part)),
+        selected: focus.selected,
     };
-    draw::graph::draw(&picture, context.declared)
+    html! {
+        @if folded.parts > 1 { nav.pages aria-label="Parts" {
+            @if folded.part > 0 { a rel="prev" href=(link(folded.part - 1)) { "Earlier" } } @else { span { "Earlier" } }
+            span { "Part " (folded.part + 1) " of " (folded.parts) }
+            @if folded.part + 1 < folded.parts { a rel="next" href=(link(folded.part + 1)) { "Later" } } @else { span { "Later" } }
+        } }
+        (zoomable("Causation graph; arrow keys move it", &draw::graph::draw(&picture, context.declared)))
+        (legend(context, graph, folded.hidden() > 0))
+    }
 }
 
-fn legend(context: &PageContext<'_>, graph: &Graph) -> Html {
+fn legend(context: &PageContext<'_>, graph: &Graph, has_folds: bool) -> Html {
     let sources: BTreeSet<&str> = graph.nodes().iter().map(|node| node.event.source.as_str()).collect();
     html! {
         p.legend {
@@ -263,6 +258,8 @@ fn legend(context: &PageContext<'_>, graph: &Graph) -> Html {
             span.line { svg width="26" height="10" aria-hidden="true" { path.edge d="M1 5H25" {} } "cause" }
             span.line { svg width="26" height="10" aria-hidden="true" { path.edge.critical d="M1 5H25" {} } "critical path" }
             span.line { svg width="26" height="10" aria-hidden="true" { path.same-key d="M1 5H25" {} } "next event of the same key" }
+            @if has_folds { (parts::dashed_box("folded events; a click opens them")) }
+            span { "+time: since the first event" }
         }
     }
 }

@@ -1,5 +1,7 @@
 //! `/correlations`: the correlations of the log, newest first.
 
+use std::collections::BTreeSet;
+
 use dacapo_picture::words::{grouped, span};
 use maud::{Html, html};
 
@@ -10,11 +12,12 @@ use super::{
     frame::{self, Head, Here},
     parts, state,
     summary::summary,
+    violations::{self, Violations},
 };
 use crate::{
     ask::Ask,
     correlations::{ListKind, Summary, list},
-    progress::beginning,
+    progress::{Progress, beginning},
 };
 
 struct Tab {
@@ -38,7 +41,7 @@ const TABS: [Tab; 3] = [
         which: ListKind::Failed,
         parameter: "failed",
         name: "Failed",
-        explanation: "A handler fails at one of their events, an event was skipped, or a timer could not fire.",
+        explanation: "One of their events breaks a rule, a handler fails, an event was skipped, or a timer could not fire.",
         if_empty: "No correlation has failed.",
     },
     Tab {
@@ -56,7 +59,10 @@ pub(crate) fn show(context: &mut PageContext<'_>, ask: &Ask) -> Result<Html, Pag
     let unknown = || PageError::Asked(format!("there is no list {asked:?}; use all, failed or unfinished"));
     let tab = TABS.iter().find(|tab| tab.parameter == asked).ok_or_else(unknown)?;
     let before = position(ask, "before")?;
-    let listing = list(context.log, &context.standing, tab.which, before)?;
+    violations::refresh(context.log);
+    let breaking =
+        if tab.which == ListKind::Failed { violations::all_positions(context.log)? } else { BTreeSet::new() };
+    let listing = list(context.log, &context.standing, tab.which, before, breaking)?;
     let link = |tab: &Tab| format!("{}?show={}", context.link(&["correlations"]), tab.parameter);
     let body = html! {
         h1 { "Correlations" }
@@ -69,7 +75,7 @@ pub(crate) fn show(context: &mut PageContext<'_>, ask: &Ask) -> Result<Html, Pag
         @if listing.is_partial {
             p.alert { "More events wait than this list reads. " a href=(context.link(&["overview"])) { "The overview" } " counts them." }
         }
-        @if !listing.rows.is_empty() { (table(context, &listing.rows)) }
+        @if !listing.rows.is_empty() { (table(context, &listing.rows)?) }
         @else if listing.older.is_some() { p.empty { "None is in this part of the log. Continue with “Older”." } }
         @else if before.is_some() { p.empty { "There are no older ones." } }
         @else { p.empty { (tab.if_empty) } }
@@ -84,19 +90,20 @@ pub(crate) fn show(context: &mut PageContext<'_>, ask: &Ask) -> Result<Html, Pag
     Ok(frame::page(context, &Head::at(Here::Correlations, "Correlations"), &body))
 }
 
-fn table(context: &PageContext<'_>, rows: &[Summary]) -> Html {
-    html! { div.scroll { table.correlations.stacked {
+fn table(context: &PageContext<'_>, rows: &[Summary]) -> Result<Html, PageError> {
+    Ok(html! { div.scroll { table.correlations.stacked {
         thead { tr {
             th scope="col" { "Key" } th scope="col" { "Began with" } th scope="col" { "Ended with, or waits for" }
             th scope="col" { "Since (" span.zone { "UTC" } ")" }
             th scope="col" .number { "Events" } th scope="col" .number { "Duration" }
             th scope="col" { "Begun by" } th scope="col" { "Correlation" }
         } }
-        tbody { @for one in rows { (row(context, one)) } }
-    } } }
+        tbody { @for one in rows { (row(context, one, Violations::in_log(context.log, &one.events, None)?.worst_label())) } }
+    } } })
 }
 
-fn row(context: &PageContext<'_>, correlation: &Summary) -> Html {
+/// `verdict` is "violated" or "stuck".
+fn row(context: &PageContext<'_>, correlation: &Summary, verdict: Option<&str>) -> Html {
     let Summary { events, has_more, obstacle, progress } = correlation;
     let (first, last) = (beginning(events), &events[events.len() - 1]);
     let title = context.declared.and_then(|declared| events.iter().find_map(|event| declared.title(event)));
@@ -116,7 +123,8 @@ fn row(context: &PageContext<'_>, correlation: &Summary) -> Html {
             (super::forged::chip(context, first))
         }
         td.state {
-            (state::chip(*progress)) " "
+            @if let Some(verdict) = verdict { span.chip.bad { (verdict) } " " }
+            @if verdict.is_none() || *progress != Progress::Completed { (state::chip(*progress)) " " }
             @match obstacle { Some(obstacle) => (state::obstacle(obstacle)), None => (state::ending(events)) }
         }
         td.mono.nowrap data-label="since" { (parts::time(since)) }

@@ -16,7 +16,10 @@ use super::{
     parts,
     violations::Violations,
 };
-use crate::outcomes::{Handling, State};
+use crate::{
+    filter::Field,
+    outcomes::{Handling, State},
+};
 
 /// At most this many effects are shown beside the event. The graph has all.
 const EFFECTS_SHOWN: usize = 12;
@@ -94,7 +97,7 @@ fn render(context: &mut PageContext<'_>, event: &Arc<Event>) -> Result<Html, Pag
                 div.effects {
                     @if effects.is_empty() { div.card.quiet { h3 { "No effects" } p { "No other event was caused by it." } } }
                     @for effect in &effects { (card(context, effect, effect.time.0 as i64 - event.time.0 as i64)) }
-                    @if more { p { "There are more: " a href=(if Answered::of(event).is_some() { correlation.clone() } else { context.table(&format!("cause:\"{}\"", event.id)) }) { "all effects" } } }
+                    @if more { p { "There are more: " a href=(if Answered::of(event).is_some() { correlation.clone() } else { context.table_of(Field::Causation, event.id.as_str()) }) { "all effects" } } }
                 }
             }
         }

@@ -32,7 +32,7 @@ pub fn table(context: &PageContext<'_>, events: &[Arc<Event>], outcomes: &Outcom
 }
 
 /// A row of the table.
-pub fn row(context: &PageContext<'_>, event: &Event, outcomes: &Outcomes, since: Option<WallTime>) -> Html {
+fn row(context: &PageContext<'_>, event: &Event, outcomes: &Outcomes, since: Option<WallTime>) -> Html {
     html! {
         tr data-p=(event.position) {
             td.what { (happened(context, event)) }

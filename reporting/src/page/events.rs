@@ -1,6 +1,6 @@
 //! `/events`: the events of the log, with a filter.
 
-use dacapo_core::{Position, WallTime, uri::encoded};
+use dacapo_core::{Position, WallTime, limits::PAGE_EVENTS_MAX, uri::encoded};
 use dacapo_picture::words::{count, grouped};
 use maud::{Html, html};
 
@@ -11,8 +11,10 @@ use super::{
 };
 use crate::{
     ask::Ask,
+    export::lines,
     filter::Filter,
     log::{Anchor, Found, LogError},
+    site::{Kind, Reply},
 };
 
 /// The number of rows on a page.
@@ -44,11 +46,13 @@ pub fn show(context: &mut PageContext<'_>, ask: &Ask) -> Result<Html, PageError>
     };
     let violations =
         if text.is_empty() { Violations::default() } else { Violations::find(context, &found.events, None)? };
-    let is_live = context.live && anchor == Anchor::Newest;
     let body = html! {
-        h1 { "Events" }
+        div.heading {
+            h1 { "Events" }
+            a.button href=(link("&as=jsonl")) download="events.jsonl" { @if text.is_empty() { "Download all" } @else { "Download all matches" } }
+        }
         (violations.banner(context))
-        (search_status(&found, text, anchor, is_live))
+        (search_status(&found, text, anchor))
         // A time such as `18:04` depends on the day, so show how the filter was understood.
         @if Filter::parse_at(&[text], WallTime(0)).is_ok_and(|other| other != filter) { p.faint { "Read as " code { (filter) } } }
         @if found.events.is_empty() && !found.gave_up {
@@ -57,6 +61,21 @@ pub fn show(context: &mut PageContext<'_>, ask: &Ask) -> Result<Html, PageError>
         (pages)
     };
     Ok(page(context, &Head { title: "Events", here: Here::Events, filter: text }, &body))
+}
+
+/// Returns a piece of the file of all matches, the oldest first. The reply names the request for the next piece.
+pub(crate) fn download(context: &mut PageContext<'_>, ask: &Ask) -> Result<Reply, PageError> {
+    let filter = context.filter(ask.get("q").unwrap_or_default())?;
+    let anchor = position(ask, "after")?.map_or(Anchor::Oldest, Anchor::After);
+    let mut found = context.log.page(&filter, anchor, PAGE_EVENTS_MAX - 1)?;
+    found.events.reverse();
+    let rest = found.newer.map(|after| {
+        let mut rest = ask.clone();
+        rest.parameters.retain(|(name, _)| name != "after");
+        rest.parameters.push(("after".to_owned(), after.to_string()));
+        rest
+    });
+    Ok(Reply { rest, ..Reply::of(Kind::JsonLines, lines::events(&found.events)) })
 }
 
 /// Reads from the URL where the page begins.
@@ -76,9 +95,8 @@ pub(super) fn position(ask: &Ask, name: &str) -> Result<Option<Position>, PageEr
     Ok(Some(Position(number)))
 }
 
-/// Renders how far the search has come. If it stopped early, the script follows the link that `data-goes-on` names. The script
-/// also adds new events after `data-after`.
-fn search_status(found: &Found, text: &str, anchor: Anchor, is_live: bool) -> Html {
+/// Renders how far the search has come. If it stopped early, the script follows the link that `data-goes-on` names.
+fn search_status(found: &Found, text: &str, anchor: Anchor) -> Html {
     let end = found.end.0;
     // How many events were searched, and the `rel` and the name of the link that continues the search.
     let (searched, link, name) = match anchor {
@@ -88,8 +106,7 @@ fn search_status(found: &Found, text: &str, anchor: Anchor, is_live: bool) -> Ht
         }
     };
     html! {
-        p.faint #searched role="status" data-rows=(ROWS) data-goes-on=[found.gave_up.then_some(link)]
-            data-after=[is_live.then_some(end)] data-q=(text) {
+        p.faint #searched role="status" data-rows=(ROWS) data-goes-on=[found.gave_up.then_some(link)] {
             @if text.is_empty() { (count(end, "event", "events")) " in the log." }
             @else {
                 span.found { (count(found.events.len() as u64, "event", "events")) } " on this page; "

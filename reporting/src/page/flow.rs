@@ -12,7 +12,7 @@ use super::{
 use crate::{
     ask::Ask,
     draw, export,
-    filter::{Field, Filter},
+    filter::Field,
     flow::{ArrowKind, Flow, Node, Readers, join_names},
     progress::step_name,
     site::{Kind, Reply, RunningBus},
@@ -58,6 +58,7 @@ pub(crate) fn show(
                 @for (class, name) in [("edge", "causes"), ("edge timer", "after a timer"), ("edge read", "is read by")].into_iter().chain(order) {
                     span.line { svg width="26" height="10" aria-hidden="true" { path class=(class) d="M1 5H25" {} } (name) }
                 }
+                @if flow.nodes.iter().any(Node::is_untaken) { (super::parts::dashed_box("nobody takes it")) }
                 span { "In a box: who publishes → who takes. Click one to light its causes and effects." }
                 @if flow.nodes.iter().any(Node::has_problem) { a href=(span::link(context, ask, &["workflows"], &[])) { "Workflows that need attention" } }
             }
@@ -84,7 +85,7 @@ fn link(context: &PageContext<'_>, node: &Node) -> Option<String> {
     if node.is_read_model {
         context.has_service(&node.name).then(|| context.link(&["service", &node.name]))
     } else {
-        Some(context.table(&Filter::of(Field::Type, &node.name).to_string()))
+        Some(context.table_of(Field::Type, &node.name))
     }
 }
 

@@ -51,9 +51,7 @@ impl<'a> Head<'a> {
 
 /// A whole page.
 pub fn page(context: &PageContext<'_>, head: &Head<'_>, body: &Html) -> Html {
-    // The table of events is not reloaded, since new rows are streamed to it.
-    let follows = context.live && head.here != Here::Events;
-    document(head.title, &html! { (header(context, head)) (main(context, follows, body)) })
+    document(head.title, &html! { (header(context, head)) (main(context, context.live, body)) })
 }
 
 /// Renders a whole page that takes too long to be rendered repeatedly, and so does not follow the log.

@@ -20,7 +20,7 @@ use super::{
     violations::Violations,
     workflows::one::id_link,
 };
-use crate::{ask::Ask, code::Services, progress::Obstacles};
+use crate::{ask::Ask, code::Services, filter::Field, progress::Obstacles};
 
 /// The number of rows on a page.
 const ROWS: usize = 200;
@@ -66,7 +66,7 @@ pub(crate) fn show(context: &mut PageContext<'_>, code: &Services, name: &str, a
         }
         p.actions {
             a.button href=(id_link(context, name)) { "What became of it" }
-            a.button href=(context.table(&format!("key:\"{key}\""))) { "Show in the table" }
+            a.button href=(context.table_of(Field::Key, name)) { "Show in the table" }
             @if let Some(account) = context.money().and_then(|declared| declared.account(&key)) {
                 a.button href=(context.trace_link("account", account)) { "Trace the money" }
             }

@@ -10,6 +10,7 @@ use super::{
 };
 use crate::{
     draw::{self, map::Edge},
+    filter::{Field, Filter},
     forgery::MARK,
     survey::LogStatistics,
 };
@@ -40,7 +41,7 @@ pub fn show(context: &mut PageContext<'_>) -> Result<Html, PageError> {
                 tbody { @for ((from, to), types) in &survey.flows { @for (name, number) in types { tr {
                     td { (parts::service(context, from)) }
                     td { (parts::service(context, to)) }
-                    td { a href=(context.table(&format!("type:\"{name}\" source:\"{from}\""))) { (name) } }
+                    td { a href=(context.table(&format!("{} {}", Filter::of(Field::Type, name), Filter::of(Field::Source, from)))) { (name) } }
                     td.number.mono { (grouped(*number)) }
                 } } } }
             } }

@@ -36,7 +36,7 @@ mod span;
 mod state;
 mod streams;
 mod trail;
-mod violations;
+pub mod violations;
 pub(crate) mod workflows;
 
 use std::sync::Arc;
@@ -46,11 +46,11 @@ use dacapo_core::{Event, store::StoreError, uri::encoded};
 use dacapo_picture::{
     declared::Declared,
     run::{Run, RunError},
-    summary,
+    segment, summary,
 };
 
 use crate::{
-    filter::Filter,
+    filter::{Field, Filter},
     log::{Log, LogError},
     symbols::Symbols,
 };
@@ -125,7 +125,7 @@ impl<'a> PageContext<'a> {
         let mut link = self.base.clone();
         for part in parts {
             link.push('/');
-            link.push_str(&encoded(part));
+            link.push_str(&segment::encoded(part));
         }
         if link.is_empty() { "/".to_owned() } else { link }
     }
@@ -138,6 +138,11 @@ impl<'a> PageContext<'a> {
     /// The address of the table with a filter.
     pub(crate) fn table(&self, filter: &str) -> String {
         format!("{}?q={}", self.link(&["events"]), encoded(filter))
+    }
+
+    /// The address of the table of the events in which a field has exactly this value.
+    pub(crate) fn table_of(&self, field: Field, value: &str) -> String {
+        self.table(&Filter::of(field, value).to_string())
     }
 
     /// Whether there is a page about a service of this name.

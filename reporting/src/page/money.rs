@@ -2,7 +2,7 @@
 
 use std::{cmp::Reverse, collections::BTreeSet, sync::Arc};
 
-use dacapo_core::{Event, EventType, Position, store::Query, uri::encoded};
+use dacapo_core::{Event, EventType, Position, Version, store::Query, uri::encoded};
 use dacapo_picture::{
     declared::Declared,
     file,
@@ -11,8 +11,10 @@ use dacapo_picture::{
 use maud::{Html, html};
 
 use super::{
-    PageContext, PageError, event, forged,
-    frame::{Head, Here, page},
+    PageContext, PageError, event,
+    events::position,
+    forged,
+    frame::{Head, Here, page, static_page},
     parts,
     trail::Trace,
 };
@@ -26,23 +28,42 @@ use crate::{
 const LARGEST_MAX: usize = 10;
 /// At most this many forged payments are traced together.
 const TRACED_MAX: usize = 100;
+/// A trace reads this many events, unless `?read=` asks for more.
+const READ_FIRST: usize = 3_000;
+/// A trace of more events would take a thread for too long.
+const READ_MAX: usize = 48_000;
 
 /// The page.
 pub fn show(context: &mut PageContext<'_>, ask: &Ask) -> Result<Html, PageError> {
     let declared = declared(context)?;
-    let body = match trace(context, declared, ask)? {
-        None => start_page(context, declared)?,
-        Some(trace) => {
-            let kept = ask.parameters.iter().map(|(name, value)| format!("&{}={}", encoded(name), encoded(value)));
-            let file = context.trace_link("as", "html") + &kept.collect::<Vec<_>>().concat();
-            html! {
-                (trace.render(Some(context)))
-                p.actions { a.button href=(file) download="money-trace.html" { "Download this trace" } }
-                (form(trace.start.as_ref().map(|start| start.account.as_str()), None, trace.way))
-            }
-        }
+    let Some(trace) = trace(context, declared, ask)? else {
+        let body = start_page(context, declared)?;
+        return Ok(page(context, &Head::at(Here::Money, "Trace money"), &body));
     };
+    let limit = read_limit(ask);
+    let further = (limit < READ_MAX).then(|| link_with(context, ask, "read", &(limit * 4).to_string()));
+    let body = html! {
+        (trace.render(Some(context), further.as_deref()))
+        p.actions { a.button href=(link_with(context, ask, "as", "html")) download="money-trace.html" { "Download this trace" } }
+        (form(trace.start.as_ref().map(|start| start.account.as_str()), None, ask.get("at"), trace.way))
+    };
+    if limit > READ_FIRST {
+        return Ok(static_page(context, "Trace money", &body));
+    }
     Ok(page(context, &Head::at(Here::Money, "Trace money"), &body))
+}
+
+fn read_limit(ask: &Ask) -> usize {
+    ask.get("read").and_then(|text| text.parse().ok()).unwrap_or(READ_FIRST).clamp(1, READ_MAX)
+}
+
+/// Returns the address of this trace with one parameter set anew.
+fn link_with(context: &PageContext<'_>, ask: &Ask, name: &str, value: &str) -> String {
+    let mut link = context.trace_link(name, value);
+    for (kept, value) in ask.parameters.iter().filter(|(own, _)| own != name) {
+        link.extend(["&", &encoded(kept), "=", &encoded(value)]);
+    }
+    link
 }
 
 /// Exports a trace as one HTML file, with the events that it is based on.
@@ -57,7 +78,7 @@ pub(crate) fn file(context: &mut PageContext<'_>, ask: &Ask) -> Result<String, P
     events.dedup_by_key(|event| event.position);
     let body = html! {
         p.crumbs { (context.name) ", up to position " (context.standing.end) }
-        (trace.render(None))
+        (trace.render(None, None))
         @if !origins.is_empty() { h2 { "Who published the payments without a request" } }
         div.cards { @for origin in &origins { div.card { (forged::publisher(context, origin, false)?) } } }
         h2 { "The events" }
@@ -98,10 +119,14 @@ fn trace<'a>(context: &mut PageContext<'_>, declared: &'a Declared, ask: &Ask) -
             trace.start = flow.from.or(flow.to).map(|account| Start { account, at, amount });
         }
     } else if let Some(account) = ask.get("account").map(str::trim) {
-        let at = ask.get("at").and_then(|text| text.parse().ok()).map(Position);
+        let at = position(ask, "at")?;
         // By default, the whole log is traced.
         let at = at.unwrap_or(if direction == Way::Forwards { Position::ZERO } else { Position(u64::MAX >> 1) });
         let account = account.strip_prefix(declared.account_key.as_str()).unwrap_or(account).to_owned();
+        let head = declared.key(&account).map(|key| context.log.key(&key, Version::ZERO, 1)).transpose()?;
+        if head.is_none_or(|(_, head)| head == Version::ZERO) {
+            return Err(PageError::Missing(format!("there is no account {account:?} in this log; check its name")));
+        }
         trace.start = Some(Start { account, at, amount: None });
         trace.about = html! { @if direction == Way::Forwards { "All that left this account. " } };
     } else if let Some(findings) = ask.get("forged").and_then(|_| context.log.scan().findings()) {
@@ -116,8 +141,8 @@ fn trace<'a>(context: &mut PageContext<'_>, declared: &'a Declared, ask: &Ask) -
         return Ok(None);
     }
     trace.trail = match &trace.start {
-        Some(start) => money::follow(context.log, declared, start, direction)?,
-        None => money::follow_payments(context.log, declared, &payments)?,
+        Some(start) => money::follow(context.log, declared, start, direction, read_limit(ask))?,
+        None => money::follow_payments(context.log, declared, &payments, read_limit(ask))?,
     };
     let moved: Vec<_> = trace.trail.moves.iter().map(|one| Arc::clone(&one.event)).collect();
     trace.forged = forgery::among(context.log, declared, &moved)?;
@@ -144,11 +169,11 @@ fn start_page(context: &mut PageContext<'_>, declared: &Declared) -> Result<Html
             } } }
         } } }
         h2 { "Trace an account" }
-        (form(None, payments.first().and_then(|(_, flow)| flow.from.as_deref()), Way::Forwards))
+        (form(None, payments.first().and_then(|(_, flow)| flow.from.as_deref()), None, Way::Forwards))
     })
 }
 
-fn form(account: Option<&str>, example: Option<&str>, way: Way) -> Html {
+fn form(account: Option<&str>, example: Option<&str>, at: Option<&str>, way: Way) -> Html {
     html! {
         form.within method="get" role="search" aria-label="Accounts" {
             label for="account" { "Account" }
@@ -157,6 +182,7 @@ fn form(account: Option<&str>, example: Option<&str>, way: Way) -> Html {
                 option value="forwards" selected[way == Way::Forwards] { "where it went" }
                 option value="backwards" selected[way == Way::Backwards] { "where it came from" }
             }
+            input type="search" name="at" value=[at] inputmode="numeric" pattern="[0-9]*" placeholder="from position" aria-label="Begin at this position";
             button { "Trace" }
         }
     }

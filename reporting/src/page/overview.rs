@@ -31,10 +31,12 @@ pub(crate) fn show(context: &mut PageContext<'_>, sources: Sources<'_>) -> Resul
         }
         section aria-labelledby="attention" {
             h2 #attention { "What needs attention" }
+            // With a bus, the note says that it does not respond, which may explain all else.
+            @if sources.bus.is_some() { (note) }
             @if let Some(progress) = sources.progress { (progress) }
             (super::forged::card(context))
             (problems)
-            (note)
+            @if sources.bus.is_none() { (note) }
         }
         section aria-labelledby="services" { h2 #services { "Services" } (super::services::show(context, &overview)) }
         section aria-labelledby="recent" {

@@ -113,6 +113,11 @@ pub(crate) fn chip(state: &State) -> (&'static str, String) {
     }
 }
 
+/// The item of a legend for a dashed box.
+pub(super) fn dashed_box(meaning: &str) -> Html {
+    html! { span.line { svg width="26" height="14" aria-hidden="true" { rect.dashed x="1" y="1" width="24" height="12" rx="4" {} } (meaning) } }
+}
+
 /// A bar whose length is a share of the largest.
 pub fn bar(value: u64, most: u64) -> Html {
     let width = u128::from(value) * 120 / u128::from(most.max(1));

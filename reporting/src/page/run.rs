@@ -11,6 +11,7 @@ use dacapo_picture::{
     requests,
     run::{Moment, Rows, Run, lanes},
     sections::{closed, facts, faults, knowledge, opening, plan},
+    segment,
     words::grouped,
 };
 use maud::{Html, html};
@@ -98,8 +99,9 @@ pub fn body(run: &Run, declared: Option<&Declared>, ask: &Ask, base: Option<&str
             @if !shows_all { p.faint { "Rows " (grouped(from as u64 + 1)) " to " (grouped(to as u64)) " of " (grouped(rows.rows.len() as u64)) "." } }
             @if !(is_story && shows_all) { nav.pages aria-label="Steps" {
                 @if from > 0 { a rel="prev" href=(step_url(row_step(from.saturating_sub(WINDOW_ROWS / 2)).unwrap_or(1))) { "Earlier" } } @else { span { "Earlier" } }
-                @match selected_row.checked_sub(1).and_then(row_step) { Some(step) => a data-step-link="-1" href=(step_url(step)) { "← Step" }, None => span { "← Step" } }
-                @match row_step(selected_row + 1) { Some(step) => a data-step-link="1" href=(step_url(step)) { "Step →" }, None => span { "Step →" } }
+                // The script steps within the window, and goes to `data-beyond` at its edge.
+                a data-step-link="-1" data-beyond=[from.checked_sub(1).and_then(row_step)] href=(step_url(selected_row.checked_sub(1).and_then(row_step).unwrap_or(step))) { "← Step" }
+                a data-step-link="1" data-beyond=[row_step(to)] href=(step_url(row_step(selected_row + 1).unwrap_or(step))) { "Step →" }
                 @if to < rows.rows.len() { a rel="next" href=(step_url(row_step((to + WINDOW_ROWS / 2).min(rows.rows.len() - 1)).unwrap_or(step))) { "Later" } } @else { span { "Later" } }
                 @if let Some(violation) = &run.manifest.violation { a href=(step_url(run.point())) { "To the violation" } @for one in &violation.steps { " " a href=(step_url(*one)) { "step " (one) } } }
             } }
@@ -112,7 +114,7 @@ pub fn body(run: &Run, declared: Option<&Declared>, ask: &Ask, base: Option<&str
         @if run.has_bus() { section aria-labelledby="moment" { (moment::form(&choice)) } }
         @if let Some(node) = &node { (moment::panel(&Moment::of(&run.records, &Rows::of(run, quiet), node, step, declared), declared)) }
         (dacapo_picture::states::section(run, &detail, step, key.as_ref()))
-        (knowledge(run, declared, step, key, &|key| base.map(|base| format!("{base}/key/{}", encoded(key)))))
+        (knowledge(run, declared, step, key, &|key| base.map(|base| format!("{base}/key/{}", segment::encoded(key)))))
     };
     // If an id has failed, its events come first and the other sections are collapsed, unless the URL has parameters.
     let is_collapsed = detail.breach.is_some() && ask.parameters.is_empty();

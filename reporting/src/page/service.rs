@@ -1,6 +1,6 @@
 //! `/service/{name}`: the event types that a service handles, durations, the events that it produces, its failing keys.
 
-use dacapo_check::history::parked_reasons;
+use dacapo_check::history::{WaitingKeys, parked_reasons};
 use dacapo_picture::{
     frame::figure,
     words::{count, grouped, span},
@@ -14,6 +14,7 @@ use super::{
 };
 use crate::{
     code::Services,
+    filter::Field,
     site::RunningBus,
     survey::{HandlingCounts, LogStatistics},
 };
@@ -41,6 +42,10 @@ pub(crate) fn show(
     let mut parked_events = Vec::new();
     for lane in lanes.iter().filter(|lane| lane.parked.is_some()).take(LANES_SHOWN) {
         parked_events.extend(context.log.first_open(lane)?);
+    }
+    let mut waiting = WaitingKeys::of(context.log.store(), &standing, &service.name)?;
+    for lane in &lanes {
+        waiting.keys.remove(&lane.key);
     }
     let unhandled = HandlingCounts::default();
     let quantile =
@@ -70,7 +75,7 @@ pub(crate) fn show(
                 tbody { @for taken in &service.types {
                     @let handled = survey.handled.get(&(name.to_owned(), taken.event_type.to_string())).unwrap_or(&unhandled);
                     tr {
-                        th scope="row" { a href=(context.table(&format!("type:\"{}\"", taken.event_type))) { (taken.event_type) } }
+                        th scope="row" { a href=(context.table_of(Field::Type, taken.event_type.as_str())) { (taken.event_type) } }
                         td.number.mono { (taken.since) }
                         td.number.mono { (grouped(handled.count)) }
                         td.number.mono { (quantile(handled, 500)) }
@@ -85,9 +90,9 @@ pub(crate) fn show(
             } }
         }
         section aria-labelledby="lanes" {
-            h2 #lanes { "Keys that are parked, failing or behind" }
-            @if lanes.is_empty() { p.empty { "None." } }
-            @else {
+            h2 #lanes { "Keys that are parked, failing or waiting" }
+            @if lanes.is_empty() && waiting.keys.is_empty() && !waiting.is_partial { p.empty { "None." } }
+            @if !lanes.is_empty() {
                 p.faint { (count(lanes.len() as u64, "key", "keys")) @if lanes.len() > LANES_SHOWN { "; " (LANES_SHOWN) " are shown" } ". Instead of a retry, " code { "dacapo skip" } " passes over the failing event for ever." }
                 div.scroll { table {
                     thead { tr { th scope="col" { "Key" } th scope="col" .number { "Next version" } th scope="col" .number { "Failures" } th scope="col" { "Parked" } } }
@@ -98,6 +103,13 @@ pub(crate) fn show(
                         td.what { @match &lane.parked { Some(reason) => { p.error { bdi { (reason) } } (parts::retry(context, &service.name, &lane.key, bus)) }, None => span.faint { "no" } } }
                     } } }
                 } }
+            }
+            @if !waiting.keys.is_empty() || waiting.is_partial {
+                p {
+                    @if waiting.is_partial { "At least " } (count(waiting.keys.len() as u64, "key waits", "keys wait")) " for this service. "
+                    a href=(context.table(&format!("service:{name} status:pending"))) { "Show their events" }
+                }
+                ul.ids { @for key in waiting.keys.iter().take(LANES_SHOWN) { li { (parts::key(context, key)) } } }
             }
         }
     };

@@ -26,7 +26,9 @@ pub(super) fn show(context: &PageContext<'_>, overview: &Overview) -> Html {
             Some([]) => { span.chip.warn { "none" } }
             Some(instances) => { @for instance in instances { div.nowrap { (instance) } } }
         } }
-        td.mono.nowrap { @if service.capped { "at least " } (grouped(service.backlog as u64)) }
+        td.mono.nowrap { a href=[(service.backlog > 0).then(|| context.link(&["service", service.name.as_str()]) + "#lanes")] {
+            @if service.capped { "at least " } (grouped(service.backlog as u64))
+        } }
         (age_cell(service.oldest.as_ref().map(|oldest| oldest.since)))
         td.what {
             @if let Some(pause) = &service.paused { div { "Paused " (pause) ", " (duration::show(overview.age(pause.since))) " ago." } }

@@ -84,9 +84,9 @@ fn last_event_time(context: &mut PageContext<'_>) -> Result<WallTime, StoreError
     Ok(context.log.at(context.standing.end)?.map_or_default(|last| last.time))
 }
 
-/// Parses the query parameter `name` as a time. A browser's date field sends no time zone, so the default is UTC.
+/// Parses the query parameter `name` as a time.
 fn parse_time(ask: &Ask, name: &str) -> Result<Option<WallTime>, PageError> {
     let Some(text) = ask.get(name) else { return Ok(None) };
-    let time = calendar::parse(text).or_else(|| calendar::parse(&format!("{text}Z")));
+    let time = calendar::parse_in_utc(text);
     time.map(Some).ok_or_else(|| PageError::Asked(format!("{text:?} is not a time; write it as 2027-03-01T12:00")))
 }

@@ -2,18 +2,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use dacapo_picture::{
-    declared::Declared,
-    frame::zoomable,
-    words::{count, grouped},
-};
+use dacapo_picture::{declared::Declared, frame::zoomable, words::count};
 use maud::{Html, html};
 
 use super::{PageContext, parts};
 use crate::{
     draw::{self, map::Edge},
     forgery::{Forgery, MARK},
-    money::{self, Move, Start, Trail, Way, Whereabouts},
+    money::{Move, Start, Trail, Way, Whereabouts},
     symbols::Symbols,
 };
 
@@ -41,7 +37,8 @@ pub(super) struct Trace<'a> {
 type Pages<'a> = Option<&'a PageContext<'a>>;
 
 impl Trace<'_> {
-    pub(super) fn render(&self, pages: Pages<'_>) -> Html {
+    /// `further` is the address of the same trace with a higher limit.
+    pub(super) fn render(&self, pages: Pages<'_>, further: Option<&str>) -> Html {
         let Self { declared, start, trail, .. } = self;
         let is_forwards = self.way == Way::Forwards;
         html! {
@@ -50,14 +47,20 @@ impl Trace<'_> {
                 @if let Some(start) = start { " " span.faint.mono { (start.account) } }
             }
             @if is_forwards { (summary(declared, start.as_ref(), &Whereabouts::of(declared, start.as_ref(), trail))) }
-            @if trail.gave_up { p.alert { "There may be more: the search stopped after " (grouped(money::EVENTS_MAX as u64)) " events at most. Start again at a later account or position." } }
+            @if let Some(position) = trail.stopped_at { p.alert #stopped {
+                "The trace has stopped at position " (position) ". " @if is_forwards { "Later" } @else { "Earlier" } " transfers are not shown. "
+                @match further {
+                    Some(link) => a href=(link) { "Go on" },
+                    None => "To go on, trace an account from that position.",
+                }
+            } }
             (self.forgery_warning(pages))
             div {
                 (self.about) (count(trail.moves.len() as u64, "transfer", "transfers")) ". "
                 @if is_forwards { span.faint { "Where an account also holds other money, the traced money is taken to leave first." } }
             }
-            @if trail.moves.is_empty() { p.empty { "No money " @if is_forwards { "left this account after that." } @else { "reached this account before that." } } }
-            @else {
+            @if trail.moves.is_empty() && trail.stopped_at.is_none() { p.empty { "No money " @if is_forwards { "left this account after that." } @else { "reached this account before that." } } }
+            @if !trail.moves.is_empty() {
                 (zoomable("Accounts and the money moved between them", &self.picture(pages)))
                 (self.table(pages))
             }
@@ -181,7 +184,7 @@ fn events_link(pages: Pages<'_>, moves: &[&Move]) -> Option<String> {
 
 /// Says in one sentence where the money is now.
 fn summary(declared: &Declared, start: Option<&Start>, whereabouts: &Whereabouts) -> Html {
-    let Whereabouts { accounts, outside, unknown } = whereabouts;
+    let Whereabouts { accounts, outside, unknown, untraced } = whereabouts;
     let (named, others) = accounts.split_at(accounts.len().min(NAMED_MAX));
     // If all the money of an account is traced, what that account holds of it has come back.
     let back = |account: &str| {
@@ -193,6 +196,7 @@ fn summary(declared: &Declared, start: Option<&Start>, whereabouts: &Whereabouts
         (others.iter().map(|(_, rest)| rest).sum(), format!("is with {other_accounts}")),
         (*outside, "left the bank".to_owned()),
         (*unknown, "went to an unknown recipient".to_owned()),
+        (*untraced, "is not traced to its end".to_owned()),
     ]);
     let parts: Vec<String> = places
         .filter(|(amount, _)| *amount > 0)

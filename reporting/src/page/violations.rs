@@ -2,14 +2,16 @@
 
 use std::{collections::BTreeSet, sync::Arc};
 
-use dacapo_check::{Problem, Snapshot};
+use dacapo_check::{Problem, Snapshot, State};
 use dacapo_core::{Event, Key, Position, uri::encoded};
+use dacapo_picture::declared::Declared;
 use maud::{Html, html};
 
 use super::{
     PageContext, PageError,
     workflows::{declared::REFRESH_TIMEOUT, one::id_link},
 };
+use crate::{graph::Graph, log::Log};
 
 /// At most this many problems are looked up by the positions of a page's events.
 const FOUND_MAX: usize = 200;
@@ -25,14 +27,14 @@ pub(crate) struct Violations(pub(super) Vec<Problem>);
 impl Violations {
     /// Finds the problems that involve `events`, and those whose id is `key`.
     pub(crate) fn find(context: &PageContext<'_>, events: &[Arc<Event>], key: Option<&Key>) -> Result<Self, PageError> {
-        let mut problems = Vec::new();
-        if let Some(monitor) = context.log.monitor().filter(|monitor| monitor.status().has_caught_up) {
-            monitor.refresh(REFRESH_TIMEOUT);
-            // Only a monitor that has caught up is used: a later event may end a stuck id, or erase a value that a message quotes.
-            problems =
-                monitor.look(|it, status| if status.has_caught_up { find(it, events, key) } else { Ok(Vec::new()) })?;
-        }
-        add_recorded(context, &mut problems, events, key.map_or("", Key::as_str));
+        refresh(context.log);
+        Self::in_log(context.log, events, key)
+    }
+
+    /// Finds them by the verdicts as they are, without waiting for the newest events.
+    pub(super) fn in_log(log: &Log, events: &[Arc<Event>], key: Option<&Key>) -> Result<Self, PageError> {
+        let mut problems = look(log, |snapshot| find(snapshot, events, key))?;
+        add_recorded(log, &mut problems, events, key.map_or("", Key::as_str));
         Ok(Self(problems))
     }
 
@@ -57,6 +59,39 @@ impl Violations {
     }
 }
 
+/// Builds the graph of some events, and marks those that are forged or have broken a rule.
+pub fn judged_graph(log: &mut Log, declared: Option<&Declared>, events: &[Arc<Event>]) -> Result<Graph, PageError> {
+    refresh(log);
+    let violations = Violations::in_log(log, events, None)?;
+    Ok(Graph::in_log(log, declared, events)?.with_breaking(violations.positions()))
+}
+
+/// Returns the positions of all events that have broken a rule.
+pub(super) fn all_positions(log: &Log) -> Result<BTreeSet<Position>, PageError> {
+    let mut positions = look(log, |snapshot| {
+        let mut positions = BTreeSet::new();
+        for declaration in 0..snapshot.rules.list().len() {
+            positions.extend(snapshot.list_ids(declaration, State::Violated)?.iter().map(|id| id.position));
+        }
+        Ok(positions)
+    })?;
+    positions.extend(log.violation().and_then(breaking_position));
+    Ok(positions)
+}
+
+/// Waits briefly until the newest events are judged.
+pub(super) fn refresh(log: &Log) {
+    if let Some(monitor) = log.monitor().filter(|monitor| monitor.status().has_caught_up) {
+        monitor.refresh(REFRESH_TIMEOUT);
+    }
+}
+
+/// Only a monitor that has caught up is asked: a later event may end a stuck id, or erase a value that a message quotes.
+fn look<T: Default>(log: &Log, query: impl FnOnce(&Snapshot<'_>) -> Result<T, PageError>) -> Result<T, PageError> {
+    let Some(monitor) = log.monitor().filter(|monitor| monitor.status().has_caught_up) else { return Ok(T::default()) };
+    monitor.look(|snapshot, status| if status.has_caught_up { query(snapshot) } else { Ok(T::default()) })
+}
+
 /// Names the violation of the run whose log is shown.
 pub(super) fn run_banner(context: &PageContext<'_>) -> Html {
     html! { @if let Some(run) = &context.run { @if let Some(violation) = &run.manifest.violation { div.alert #failure {
@@ -69,8 +104,8 @@ pub(super) fn run_banner(context: &PageContext<'_>) -> Html {
 }
 
 /// Inserts the recorded run's violation at the front of `problems`, if it concerns `id` or one of `events`.
-pub(super) fn add_recorded(context: &PageContext<'_>, problems: &mut Vec<Problem>, events: &[Arc<Event>], id: &str) {
-    let Some(recorded) = context.log.violation() else { return };
+pub(super) fn add_recorded(log: &Log, problems: &mut Vec<Problem>, events: &[Arc<Event>], id: &str) {
+    let Some(recorded) = log.violation() else { return };
     let is_concerned = recorded.id == id || events.iter().any(|event| recorded.positions.contains(&event.position));
     if is_concerned && !problems.iter().any(|known| is_same(known, recorded)) {
         problems.insert(0, recorded.clone());

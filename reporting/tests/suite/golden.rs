@@ -6,7 +6,7 @@ use dacapo_core::{CorrelationId, Event};
 use dacapo_reporting::{
     draw,
     export::{dot, html, lines, svg},
-    graph::{Folding, Graph},
+    graph::{Focus, Graph},
     log::Log,
     symbols::Symbols,
     tree,
@@ -36,7 +36,7 @@ fn the_causation_graph_looks_like_this() {
     let graph = Graph::of(&events, &BTreeSet::new());
     let standing = log.standing().expect("stands");
     let outcomes = log.outcomes(&events, &standing).expect("is read");
-    let folded = graph.fold(&Folding::default());
+    let folded = graph.fold(&outcomes, Focus::default());
     let picture = draw::graph::Picture {
         graph: &graph,
         folded: &folded,
@@ -72,8 +72,8 @@ fn exports_are_the_same_bytes_twice_and_ask_nobody() {
         let outcomes = log.outcomes(&events, &standing).expect("is read");
         let symbols = svg::symbols_of(&events);
         [
-            svg::graph(&graph, &symbols, &outcomes, None),
-            html::events(&graph, &symbols, &outcomes, "corr:c-2"),
+            svg::graph(&graph, &symbols, &outcomes, None, Focus::default()),
+            html::events(&graph, &symbols, &outcomes, None, "corr:c-2"),
             lines::events(&events),
         ]
     };

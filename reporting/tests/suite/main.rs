@@ -1,5 +1,6 @@
 //! Pages and exports, from stores and recorded runs.
 
+mod agreement;
 mod contrast;
 mod correlations;
 mod declared;

@@ -305,12 +305,12 @@ fn lists_group_ids_by_what_broke_and_offer_the_replay() {
         judged_site(&scratch, STORE, Declarations::from(order()).and(is_early)).with_campaigns(Arc::new(campaigns));
     let groups = [
         "paid_or_expired: 6 violated",
-        "5 ids Expired follows the ending Paid",
+        "5 ids: Expired follows the ending Paid",
         "in the same way:dacapo replay bug-1",
-        "1 id Paid follows the ending Paid",
+        "1 id: Paid follows the ending Paid",
         "by other steps:dacapo replay bug-1",
         "is_early: 5 violated",
-        "5 ids … expires at …",
+        "5 ids: … expires at …",
     ];
     for target in ["/", "/workflows", "/workflows?show=violated"] {
         assert_in_order(&words(&page(&mut site, target), "id=\"problems\"", "</main>"), &groups);

@@ -278,8 +278,6 @@ fn looking_writes_nothing_and_a_writer_goes_on() {
     book.event(50_000, "ConfirmedCredit", "acc-alice", "accounts", None, &json!({"why": "deposit", "pence": 1}));
     book.commit();
     assert!(page(&mut site, "/events").contains("13 events"), "what was committed meanwhile is seen");
-    let live = site.live(&dacapo_reporting::ask::Ask::default(), dacapo_core::Position(12)).expect("follows");
-    assert_eq!((live.rows.len(), live.reached.0), (1, 13));
     drop(book);
     let mut dead = support::site(&path);
     assert!(page(&mut dead, "/events").contains("13 events"), "the writer is gone, its log is not");

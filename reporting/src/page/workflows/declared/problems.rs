@@ -106,7 +106,7 @@ impl Verdicts<'_> {
             }
             @for group in shown { div {
                 @let link = format!("{list_url}&group={}#group", broken.group_id(group));
-                p { a.chip.bad href=(link) { (count(group.ids.len() as u64, "id", "ids")) } " " strong { bdi { (group.message) } } " " code.faint { (group.line) } }
+                p { a.chip.bad href=(link) { (count(group.ids.len() as u64, "id", "ids")) } ": " strong { bdi { (group.message) } } " " code.faint { (group.line) } }
                 (attention::ids(context, &group.ids, &link))
                 (self.replay_offer(&broken.name, &group.ids[0])?)
             } }

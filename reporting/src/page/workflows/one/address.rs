@@ -24,7 +24,7 @@ pub(crate) fn search_redirect(context: &mut PageContext<'_>, ask: &Ask) -> Resul
     let is_only_parameter = ask.parameters.len() == 1;
     let Some(typed) = ask.get("q").filter(|_| is_only_parameter) else { return Ok(None) };
     let terms = context.filter(typed).map_or_default(|filter| filter.terms);
-    if terms.iter().any(|term| term.negated || !matches!(term.what, What::Text(_))) {
+    if terms.iter().any(|term| term.negated || !matches!(term.what, What::Text(_) | What::Payload { .. })) {
         return Ok(None);
     }
     let id = match context.log.monitor() {

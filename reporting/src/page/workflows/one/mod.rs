@@ -26,7 +26,7 @@ use self::{guess::Guess, judgement::Judgement};
 use super::{declared::Verdicts, elements::Pages};
 use crate::{
     ask::Ask,
-    filter::{Filter, Term, What},
+    filter::Filter,
     page::{
         PageContext, PageError, event,
         frame::{self, Head, Here},
@@ -136,7 +136,7 @@ fn page<'a>(
         history.consult(&overview);
     }
     let mut problems = judgement.map(|it| it.with_problems_of_others(&history)).transpose()?.unwrap_or_default();
-    add_recorded(context, &mut problems, &history.events, subject.id);
+    add_recorded(context.log, &mut problems, &history.events, subject.id);
     if problems.iter().any(|problem| problem.is_stuck && problem.id == subject.id) {
         let cause = history.cause(context.log.store())?;
         // A final reason, such as a handler that emitted nothing, is no open work and so not among the waits. It is put first.
@@ -159,15 +159,10 @@ fn page<'a>(
             @if subject.key.as_ref().is_some_and(|key| history.events.iter().any(|event| event.key == *key)) {
                 a.button href=(context.link(&["key", facts.id])) { "All events of its key" }
             }
-            a.button href=(context.table(&text_filter(facts.id))) { "Events that mention it" }
+            a.button href=(context.table(&Filter::of_text(facts.id).to_string())) { "Events that mention it" }
         }
         @if let Some(judgement) = facts.judgement { (judgement.section(context)) }
         @if let Some(guess) = guess { (guess.section(&pages)) }
     } };
     Ok(Reply::page(frame::page(context, &Head::at(Here::Workflows, facts.id), &body)))
-}
-
-/// Builds a filter that searches for `text`. It is quoted, so that the search does not redirect back to the id's page.
-fn text_filter(text: &str) -> String {
-    Filter { terms: vec![Term { negated: false, what: What::Text(text.to_owned()) }] }.to_string()
 }
