@@ -12,3 +12,4 @@ mod restored;
 mod standby;
 mod store;
 mod verbs;
+mod viewer;
