@@ -151,6 +151,6 @@ pub(crate) fn of_seed<'a>(
 }
 
 /// Returns `(fault id, whether the violation needs it)` for each fault for which that is known.
-fn fault_needs(violated: &Violated) -> Vec<(u32, bool)> {
+pub(crate) fn fault_needs(violated: &Violated) -> Vec<(u32, bool)> {
     violated.faults.iter().filter_map(|line| line.needed.map(|needed| (line.fault, needed))).collect()
 }

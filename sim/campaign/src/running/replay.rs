@@ -10,7 +10,7 @@ use std::{
 
 use anyhow::Context as _;
 use dacapo_backends::clock::SystemClock;
-use dacapo_core::planted::Bug;
+use dacapo_core::{digest::digest_of, planted::Bug};
 use dacapo_harness::{
     End, Engine, Plan, RunOptions, Tester,
     campaigns::{
@@ -31,6 +31,7 @@ use dacapo_harness::{
         recorder::Keep,
     },
 };
+use dacapo_picture::{run::Run, words::count};
 use dacapo_terminal::{
     Terminal,
     exit::{Exit, Usage},
@@ -58,7 +59,7 @@ use crate::{
     output::{
         picture,
         provenance::Provenance,
-        record,
+        record::{self, Recording},
         repeat::PortedPlan,
         work_directory::{RunStart, WorkDirectory},
     },
@@ -263,9 +264,33 @@ pub fn run(terminal: &Terminal, replay: &Replay<'_>) -> anyhow::Result<(Exit, Op
         terminal.sentence(fix_check::quick_verdict(terminal, subject, &*runner, &bug, &plan, &changes)?);
     }
     let Some(command) = replay.record_as.clone() else { return Ok((exit, None)) };
-    let path = Path::new(record::DIRECTORY).join(format!("replay-{}", plan.seed));
-    record::record(&path, picture::of_seed(&plan, engine, &info, command, Vec::new())?)?;
-    Ok((exit, Some(path)))
+    let needed = tally.failed.first().and_then(SeedResult::violated).map_or_default(picture::fault_needs);
+    let recording = picture::of_seed(&plan, engine, &info, command, needed)?;
+    Ok((exit, Some(save_recording(replay, recording)?)))
+}
+
+/// Records a run under the name of its bug or seed. What is left out of the plan is part of the name, so that it is a further run.
+fn save_recording(replay: &Replay<'_>, mut recording: Recording<'_>) -> anyhow::Result<PathBuf> {
+    let mut id = format!("replay-{}", replay.plan.seed);
+    if let Some(bug) = &replay.bug {
+        let (ending, words) = if replay.as_found { ("-as-found", ", original plan") } else { ("", "") };
+        (id, recording.name) = (format!("replay-{}{ending}", bug.id), format!("{}{words}", bug.id));
+    }
+    let faults = replay.without_fault.iter().map(|fault| format!("fault #{fault}"));
+    let operations = replay.without_operation.iter().map(|operation| format!("operation #{operation}"));
+    let left_out = faults.chain(operations).collect::<Vec<_>>().join(", ");
+    let runs = Path::new(record::DIRECTORY);
+    if !left_out.is_empty() {
+        if Run::is_at(&runs.join(&id)) {
+            recording.beside.push(("whole plan".to_owned(), id.clone()));
+        }
+        recording.name = format!("{} without {left_out}", recording.name);
+        // The list may be longer than the name of a file.
+        id = format!("{id}-without-{:08x}", digest_of(0, &left_out) >> 32);
+    }
+    let path = runs.join(id);
+    record::record(&path, recording)?;
+    Ok(path)
 }
 
 /// Prints what is about to run, and records it in the work directory.
@@ -288,14 +313,14 @@ fn announce(
         ));
     } else {
         terminal.note(format_args!(
-            "{} seed {}, {}, profile {}, {}: {} operations, {} faults{}",
+            "{} seed {}, {}, profile {}, {}: {}, {}{}",
             strong("replay"),
             plan.seed,
             masked_flags(&plan.scenario),
             plan.profile,
             subject.engine_words(engine),
-            plan.operation_count(),
-            plan.faults.len(),
+            count(plan.operation_count(), "operation", "operations"),
+            count(plan.faults.len() as u64, "fault", "faults"),
             bug.map_or_default(|bug| format!(", with the planted bug {bug}")),
         ));
     }
