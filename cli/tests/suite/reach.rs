@@ -350,12 +350,12 @@ fn a_service_that_first_registers_after_an_event_is_named_with_its_line() {
     assert!(text.contains("look at services/shop.lua:1, which lets the service start after the event"), "{text}");
 }
 
-/// Takes a seat of a slot, without a guard. With `LIMITED`, a slot has only one.
+/// Takes the one seat of a slot, without a guard.
 const SEATS: &str = r#"bus:register("shop")
 bus:add_rebuild_handler("Taken", function(_, key) redis:set(key, true) end)
 bus:add_route("/parcels/{id}", POST, function(_, _, args) bus:send("Made", "parcel-" .. args.id, true, nil, {}) return 201 end)
 bus:add_route("/parcels/{id}/book", POST, function(_, _, args, data)
-  if LIMITED and redis:get_unguarded("slot-" .. data.slot) then return 409 end
+  if redis:get_unguarded("slot-" .. data.slot) then return 409 end
   bus:send("Taken", "slot-" .. data.slot, true, nil, {}) return 200
 end)"#;
 
@@ -368,11 +368,7 @@ fn a_pass_names_a_route_whose_shared_key_no_two_ids_have_raced_for() {
              end
              bus:workload(function() return {{ book(0, 1), book(1, {second_at}), {{ service = 'shop', path = '/parcels/p0', at = 1, customer = 2 }} }} end)"
         );
-        printed(
-            &project(name, &SEATS.replace("LIMITED", "false"), &workload),
-            "sim --seeds 2 --profile calm --strict",
-            0,
-        )
+        printed(&project(name, SEATS, &workload), "sim --seeds 2 --profile calm --strict", 0)
     };
     let apart = passed("reach-apart", 3);
     assert!(apart.contains("not raced POST /parcels/{id}/book for slot-s1"), "{apart}");
@@ -389,7 +385,7 @@ fn a_story_in_lua_brings_two_parcels_to_one_seat_and_its_mistakes_are_named() {
              bus:invariant('one_seat', {{ on = {{ Taken = function(slot) assert(not slot.is_taken, 'is overbooked') slot.is_taken = true end }} }})"
         )
     };
-    let shop = |stories: &str| project("reach-story", &SEATS.replace("LIMITED", "true"), &workload(stories));
+    let shop = |stories: &str| project("reach-story", SEATS, &workload(stories));
     let text = printed(&shop("{ { 'POST /parcels/{parcel}', 'book' } }"), "sim --seeds 5 --no-shrink", 1);
     assert!(text.contains("is overbooked"), "{text}");
     for (stories, mistake) in [

@@ -292,6 +292,26 @@ fn the_view_has_the_value_of_a_state_that_was_folded_without_other_keys() {
 }
 
 #[test]
+fn a_store_without_the_states_of_linked_keys_is_followed_again_and_keeps_what_listeners_wrote() {
+    for (fold, position) in [("redis:set(key, redis:get('rate') or 1)", 0), ("redis:set(key, 1)", 1)] {
+        let folder = Scratch::new("ageing");
+        let path = folder.join("state.db");
+        let open = || script(fold, "1", false).kept_at(&StateAt::Sqlite(path.clone()), "shop-1", None).unwrap();
+        open().follow(&event("Unheard", "k", 1, 1));
+        assert_eq!(open().gathered().position(), Position(1));
+        let as_older =
+            "DELETE FROM state WHERE key = char(2) || 'has states'; INSERT INTO live (key, value) VALUES ('seen', '7')";
+        rusqlite::Connection::open(&path).unwrap().execute_batch(as_older).unwrap();
+        for _ in 0..2 {
+            let service = open();
+            let gathered = service.gathered();
+            assert_eq!(gathered.position(), Position(position), "{fold}");
+            assert_eq!(gathered.live("seen").and_then(super::store::Live::value), Some(Arc::new(json!(7))));
+        }
+    }
+}
+
+#[test]
 fn a_state_in_sqlite_is_the_same_as_in_memory_and_only_a_part_is_held() {
     let fold = "redis:set(key, { n / 7, value and value[1] }) redis:set('by/' .. n, n) redis:del('by/' .. n // 3)";
     let folder = Scratch::new("ageing");

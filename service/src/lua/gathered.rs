@@ -51,7 +51,10 @@ pub(super) fn is_hidden(name: &str) -> bool {
 /// The hidden value that says up to which position [linked keys](super::refolding) are marked.
 pub(super) const MARKED_UNTIL: &str = "\u{2}marked until";
 
-/// The prefix of the names of such marks.
+/// The hidden value that says that the states of linked keys have been recorded since the first event.
+const HAS_STATES: &str = "\u{2}has states";
+
+/// The prefix of the names of the marks of linked keys.
 pub(super) const LINKED: &str = "\u{2}linked ";
 
 /// A name may hold a personal value, so its mark contains only a short hash. A collision only costs a fold of the whole log.
@@ -169,6 +172,12 @@ impl GatheredView {
         Some(After(stored.get(0).cloned().map(Arc::new)))
     }
 
+    /// Whether an older release has followed events that may have made a key's state differ.
+    pub(super) fn may_lack_states(&self) -> bool {
+        let may_have_links = || self.lacks_marks || !self.tables.names(LINKED).is_empty();
+        self.position > Position::ZERO && self.value(HAS_STATES).is_none() && may_have_links()
+    }
+
     /// Records the value of a key's own state after the latest event.
     pub(super) fn set_state_value(&mut self, key: &str, value: Option<&Arc<Value>>, change: &mut Change) {
         let differs = self.value(key).as_ref() != value;
@@ -259,6 +268,9 @@ impl GatheredView {
             self.recent.push_back(Recent { position: event.position, event, before, lacks_values: !keep_old });
         }
         self.tables.set_version(event.key.clone(), event.version);
+        if self.position == Position::ZERO {
+            change.values.push((HAS_STATES.to_owned(), Some(Arc::new(Value::Bool(true)))));
+        }
         self.position = event.position;
         if !self.lacks_marks {
             change.values.push((MARKED_UNTIL.to_owned(), Some(Arc::new(event.position.0.into()))));

@@ -84,9 +84,6 @@ pub struct LuaService {
 /// The most entries in `pending`.
 const PENDING_MAX: usize = 1_024;
 
-/// It rises when the view comes to hold something that only the whole log can tell.
-const VIEW_REVISION: u32 = 2;
-
 /// A warning names at most this many keys.
 const NAMES_SHOWN: usize = 10;
 
@@ -147,21 +144,38 @@ impl LuaService {
     /// Opens a state store, and continues from it. Of a state in SQLite, only a part is held in memory.
     pub fn kept_at(self, at: &StateAt, instance: &str, tls_ca: Option<&Path>) -> Result<Self, StoreError> {
         let StateAt::Sqlite(path) = at else {
-            return Ok(match at.open_trusting(self.name.as_str(), instance, self.code_of_store(), tls_ca)? {
-                Some(Opened { snapshot, store }) => self.kept_in(snapshot, store),
+            return Ok(match at.open_trusting(self.name.as_str(), instance, self.code(), tls_ca)? {
+                Some(Opened { snapshot, store }) => self.kept_in(snapshot, store).with_complete_view(),
                 None => self,
             });
         };
-        let Readable { opened, saved, is_partial } = Readable::open(path, self.code_of_store(), self.read_failure())?;
+        let Readable { opened, saved, is_partial } = Readable::open(path, self.code(), self.read_failure())?;
         let service = self.kept_in(opened.snapshot, opened.store);
         // Without a checkpoint, the store is being cleared.
         service.gathered().attach_store(saved, is_partial && service.checkpoint.is_some());
-        Ok(service)
+        Ok(service.with_complete_view())
     }
 
-    /// Identifies how the values in a state store were made. A store with another code is rebuilt from the log.
-    fn code_of_store(&self) -> u32 {
-        if self.is_old { self.code() } else { self.code().wrapping_add(VIEW_REVISION) }
+    /// Follows the log again if the store of an older release may lack the states of linked keys.
+    fn with_complete_view(mut self) -> Self {
+        if !self.is_old && self.gathered().may_lack_states() {
+            tracing::info!(
+                target: "lua",
+                service = %self.name,
+                "the saved state is from an older version of Dacapo; it is rebuilt from the log now; values that only \
+                 listeners write are kept"
+            );
+            self.follow_again();
+            self.checkpoint = None;
+        }
+        self
+    }
+
+    fn follow_again(&self) {
+        self.gathered().follow_again();
+        if let Some(store) = &self.store {
+            store.clear();
+        }
     }
 
     /// Returns a cell that is set if the instance has ended because its state store could not be read.
@@ -480,10 +494,7 @@ impl Service for LuaService {
         self.memo.lock().unwrap_or_else(PoisonError::into_inner).clear();
         *self.journal() = Journal::default();
         *self.refolding() = Refolding::default();
-        self.gathered().follow_again();
-        if let Some(store) = &self.store {
-            store.clear();
-        }
+        self.follow_again();
     }
 
     fn begin_refolding(&self, keys: &BTreeSet<Key>) -> bool {

@@ -273,7 +273,7 @@ pub fn run(terminal: &Terminal, replay: &Replay<'_>) -> anyhow::Result<(Exit, Op
 fn save_recording(replay: &Replay<'_>, mut recording: Recording<'_>) -> anyhow::Result<PathBuf> {
     let mut id = format!("replay-{}", replay.plan.seed);
     if let Some(bug) = &replay.bug {
-        let (ending, words) = if replay.as_found { ("-as-found", ", original plan") } else { ("", "") };
+        let (ending, words) = if replay.as_found { ("-as-found", ", original plan") } else { ("", ", replayed") };
         (id, recording.name) = (format!("replay-{}{ending}", bug.id), format!("{}{words}", bug.id));
     }
     let faults = replay.without_fault.iter().map(|fault| format!("fault #{fault}"));

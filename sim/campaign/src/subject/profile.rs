@@ -71,7 +71,7 @@ pub(crate) fn parse(name: &str) -> anyhow::Result<Profile> {
         let no_number = || invalid("that is not a whole number");
         match what {
             "customers" => {
-                (profile.customers, profile.adds_customers) = (value.parse().map_err(|_| no_number())?, false)
+                (profile.customers, profile.adds_customers) = (value.parse().map_err(|_| no_number())?, false);
             }
             "operations" => profile.operations = value.parse().map_err(|_| no_number())?,
             "lasting" => {

@@ -1,9 +1,9 @@
 //! Finds the routes and handlers for which ids never competed. This affects no verdict.
 //!
 //! * A *writer* is a request, or the handling of an event. Its *kind* is its route, or its service and event type.
-//! * A key is *shared* if two writers of one kind write it for different ids.
-//! * Two such writers *compete* if they are open together. One of them may be refused, and then write nothing. It counts
-//!   if its path or body mentions the key.
+//! * A key is *shared* if one writer writes it, and another of that kind asks for it for a different id. A refused request
+//!   writes nothing, so it asks for the keys that its path or body mentions.
+//! * Two such writers *compete* if they are open together.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -14,7 +14,7 @@ use dacapo_core::{Event, EventId, Key, ServiceName, bookkeeping::is_bookkeeping,
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    basics::mentions::{mentions, words},
+    basics::mentions::{id_in, mentions, words},
     runs::engine::asking::idempotency_key,
 };
 
@@ -148,16 +148,31 @@ impl Writers {
     }
 
     pub(super) fn into_competition(self) -> Competition {
-        let (mut competition, mut first_writers) = (Competition::default(), BTreeMap::new());
+        // The first writer of each key, by its kind and the id in that key.
+        let mut first_writers = BTreeMap::<_, BTreeMap<&Key, &Writer>>::new();
         for writer in &self.all {
             for key in &writer.keys {
-                let first = *first_writers.entry((&writer.kind, key)).or_insert(writer);
-                if first.is_for_other_id(writer, key) {
-                    competition.record(&writer.kind, Outcome::Shared(key.clone()));
+                first_writers
+                    .entry((&*writer.kind, id_in(key).map(str::to_owned)))
+                    .or_default()
+                    .entry(key)
+                    .or_insert(writer);
+            }
+        }
+        let mut competition = Competition::default();
+        for writer in &self.all {
+            let ids = writer.wanted_ids().into_iter().filter_map(|id| first_writers.get(&(&*writer.kind, Some(id))));
+            for (key, first) in ids.flatten() {
+                if first.shares_with(writer, key) {
+                    competition.record(&writer.kind, Outcome::Shared((*key).clone()));
                 }
             }
-            let mut others = writer.beside.iter().map(|index| &self.all[*index]);
-            if others.any(|other| writer.competes_with(other) || other.competes_with(writer)) {
+            let compete = |one: &Writer, other: &Writer| one.keys.iter().any(|key| one.shares_with(other, key));
+            if writer
+                .beside
+                .iter()
+                .any(|index| compete(writer, &self.all[*index]) || compete(&self.all[*index], writer))
+            {
                 competition.record(&writer.kind, Outcome::Competed);
             }
         }
@@ -166,11 +181,19 @@ impl Writers {
 }
 
 impl Writer {
-    /// Whether another writer has asked for one of the keys that this one has written.
-    fn competes_with(&self, other: &Self) -> bool {
-        let named = if other.keys.is_empty() { words(&[&*other.subject, &other.body].join(" ")) } else { [].into() };
-        let is_wanted = |key: &&Key| other.keys.contains(*key) || mentions(&named, key);
-        self.keys.iter().filter(is_wanted).any(|key| self.is_for_other_id(other, key))
+    /// The ids in the keys that it has written. If there are none, any word of it may be one.
+    fn wanted_ids(&self) -> BTreeSet<String> {
+        if self.keys.is_empty() {
+            return words(&[&*self.subject, &self.body].join(" "));
+        }
+        self.keys.iter().filter_map(id_in).map(str::to_owned).collect()
+    }
+
+    /// Whether another writer asks for a key that this one has written, for another id.
+    fn shares_with(&self, other: &Self, key: &Key) -> bool {
+        let is_wanted =
+            if other.keys.is_empty() { mentions(&other.wanted_ids(), key) } else { other.keys.contains(key) };
+        is_wanted && self.is_for_other_id(other, key)
     }
 
     /// Whether two writers of `key` serve different ids. If their paths are equal, those are in their bodies.

@@ -210,6 +210,8 @@ struct Step {
     after: BTreeSet<usize>,
     /// Further such steps, which only set its time.
     also_after: BTreeSet<usize>,
+    /// Whether it is sent together with others. Its event then adds no pause, since theirs come at other times.
+    is_contested: bool,
     moment: Moment,
 }
 
@@ -367,10 +369,16 @@ impl Sequence<'_> {
         Ok(self.choose(&earlier, earlier.last().copied()))
     }
 
-    /// The requests of an action that are about no hidden id.
+    /// The requests of an action that are about no hidden id, and in a story about none that a newer one has replaced.
     fn usable_steps(&self, action: usize) -> Vec<usize> {
-        let is_usable =
-            |step: &Step| step.action == action && !step.bindings.values().any(|id| self.hidden.contains(id));
+        let is_newer_made = |id: usize, recent: usize| recent > id && self.ids[recent].made_by.is_some();
+        let is_replaced = |name: &String, id: usize| {
+            self.story.is_some() && self.recent_ids.get(name).is_some_and(|recent| is_newer_made(id, *recent))
+        };
+        let is_usable = |step: &Step| {
+            step.action == action
+                && step.bindings.iter().all(|(name, id)| !self.hidden.contains(id) && !is_replaced(name, *id))
+        };
         (0..self.steps.len()).filter(|index| is_usable(&self.steps[*index])).collect()
     }
 
@@ -467,8 +475,18 @@ impl Sequence<'_> {
         }
         let event = action.after_event.as_ref().map(|event| event.filled(|text| values.fill_text(text)));
         self.recent_ids.extend(bindings.clone());
-        let also_after = BTreeSet::new();
-        self.steps.push_mut(Step { action: index, draft, operation, event, bindings, after, also_after, moment })
+        let (also_after, is_contested) = (BTreeSet::new(), false);
+        self.steps.push_mut(Step {
+            action: index,
+            draft,
+            operation,
+            event,
+            bindings,
+            after,
+            also_after,
+            is_contested,
+            moment,
+        })
     }
 
     /// Advances the sequence's moment by a pause or the gap of a race, and perhaps past a timer. Returns that of the request.
@@ -532,7 +550,8 @@ impl Sequence<'_> {
             operation.after = after.map(|earlier| self.operation_id(*earlier)).collect();
             if let Some(mut event) = step.event.clone() {
                 let since_us = step.after.last().map_or(at_us, |latest| self.steps[*latest].moment.at_us);
-                event.delay_us = event.delay_us.max(scaled(at_us.saturating_sub(since_us)));
+                let pause_us = if step.is_contested { 0 } else { at_us.saturating_sub(since_us) };
+                event.delay_us = event.delay_us.max(scaled(pause_us));
                 operation = operation.after_event(event);
             }
             if timers > 0 && !step.bindings.is_empty() {

@@ -210,6 +210,22 @@ fn every_run_follows_a_story_in_order_on_one_id_and_adds_what_it_needs() {
 }
 
 #[test]
+fn a_story_goes_on_with_the_id_that_it_has_made_last() {
+    let list = [
+        Action::post("/{order}").makes("order").name("order"),
+        Action::post("/{order}/pay").name("pay"),
+        Action::post("/{order}/refund").after("pay").name("refund"),
+    ];
+    let is_story = |requests: &[Operation]| {
+        let [first, second] = [&requests[0].path, &requests[2].path];
+        let paths = [format!("{first}/pay"), second.clone(), format!("{second}/pay"), format!("{second}/refund")];
+        first != second && requests[1..].iter().map(|it| &it.path).eq(&paths)
+    };
+    let all = runs(&Actions::of("shop", list).story(["order", "pay", "order", "refund"])).concat();
+    assert!(all.windows(5).filter(|requests| is_story(requests)).count() >= 20);
+}
+
+#[test]
 fn the_rest_of_a_story_waits_for_a_request_that_waits_for_an_event() {
     let list = [
         Action::post("/{order}").makes("order"),

@@ -3,7 +3,7 @@
 //! * Each *party* is a customer that brings an id of its own to the contested action.
 //! * The parties share one id of that request or of those before it, and those that it was made with.
 //!   They share others only if a pool has no more.
-//! * Each contested request also waits for what the others need, so that a late party does not miss the race.
+//! * Each contested request also waits for what the first two need, so that a late party does not miss the race.
 
 use std::collections::BTreeSet;
 
@@ -98,7 +98,9 @@ impl Sequence<'_> {
         let ready_us = self.steps.iter().map(|step| step.moment.at_us).max().unwrap_or(0);
         let at_us = ready_us + self.draw.pick(&SETTLING_US);
         let needs_of = |step: &Step| step.after.union(&step.also_after).copied().collect::<Vec<_>>();
-        let mut needs: BTreeSet<usize> = requests.iter().flat_map(|request| needs_of(&self.steps[*request])).collect();
+        // Nobody waits for a third party, so that shrinking can remove it.
+        let mut needs: BTreeSet<usize> =
+            requests.iter().take(2).flat_map(|request| needs_of(&self.steps[*request])).collect();
         // If one party's way leads over another's contested request, they would wait for each other.
         if self.steps.iter().flat_map(needs_of).any(|needed| requests.contains(&needed)) {
             needs.clear();
@@ -108,6 +110,7 @@ impl Sequence<'_> {
             let step = &mut self.steps[*request];
             step.moment.at_us = at_us + party * gap_us;
             step.also_after.extend(&needs);
+            step.is_contested = true;
         }
     }
 }
