@@ -1,5 +1,6 @@
 //! The store on PostgreSQL, against servers that these tests start. Without the package they are skipped.
 
+mod addresses;
 mod at_work;
 mod buses;
 mod clocks;

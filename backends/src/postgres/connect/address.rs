@@ -2,7 +2,7 @@
 //!
 //! No error quotes the address: in one that is written wrongly, any part may be a password.
 
-use std::{collections::BTreeMap, env, fmt, path::Path, sync::Arc, time::Duration};
+use std::{fmt, net::Ipv6Addr, path::Path, sync::Arc, time::Duration};
 
 use dacapo_core::store::StoreError;
 use tokio_postgres::Config;
@@ -71,7 +71,7 @@ impl Address {
     }
 
     fn read(text: &str) -> Result<Self, String> {
-        let AddressParts { parameters, shown } = forms::read(text)?;
+        let AddressParts { parameters, dialect, shown } = forms::read(text)?;
         if Path::new(text).is_file() {
             return Err(
                 "a file has this name, since an earlier Dacapo took the address for one; rename that file, and move \
@@ -79,7 +79,7 @@ impl Address {
                     .to_owned(),
             );
         }
-        let mut parameters = parameters::resolve(parameters, text.contains("password"))?;
+        let mut parameters = parameters::resolve(parameters, dialect, text.contains("password"))?;
         // `hostaddr` stands in for `host`. If both are given, they must be equal.
         if let Some(numeric) = parameters.remove("hostaddr")
             && parameters.insert("host", numeric.clone()).is_some_and(|host| host != numeric)
@@ -103,7 +103,7 @@ fn config(parameters: &Parameters) -> Result<Config, String> {
         .parse()
         .map_err(|error| std::error::Error::source(&error).unwrap_or(&error).to_string())?;
     config.tcp_user_timeout(Duration::from_secs(60));
-    if let Some(user) = parameters.get("user").cloned().or_else(|| env::var("USER").ok()) {
+    if let Some(user) = parameters.get("user").cloned().or_else(|| whoami::username().ok()) {
         config.user(user);
     }
     if let Some(database) = parameters.get("dbname") {
@@ -117,24 +117,28 @@ impl Host {
         self.name.starts_with('/')
     }
 
-    fn list(parameters: &BTreeMap<&str, String>) -> Result<Vec<Self>, String> {
-        let ports: Vec<_> = parameters.get("port").iter().flat_map(|ports| ports.split(',')).collect();
-        let hosts = parameters.get("host").map_or("", String::as_str).split(',').enumerate();
-        hosts.map(|(index, host)| Self::read(host, ports.get(index).or(ports.first()).copied())).collect()
+    /// Pairs the lists `host` and `port`. A single port is that of all hosts.
+    fn list(parameters: &Parameters) -> Result<Vec<Self>, String> {
+        let items = |name: &str| parameters.get(name).map_or("", String::as_str).split(',').collect::<Vec<_>>();
+        let (names, ports) = (items("host"), items("port"));
+        if ports.len() != 1 && ports.len() != names.len() {
+            return Err("its ports do not match its hosts; give one port for each host, or one for all".to_owned());
+        }
+        names.iter().zip(ports.iter().cycle()).map(|(name, port)| Self::read(name, port)).collect()
     }
 
-    fn read(text: &str, port: Option<&str>) -> Result<Self, String> {
-        let (name, port) = match text.rsplit_once(':') {
-            // A colon within an IPv6 address starts no port.
-            Some((name, port)) if name.ends_with(']') || !name.contains([':', '[']) => (name, Some(port)),
-            _ => (text, port),
-        };
-        let name = name.trim_matches(['[', ']']).to_owned();
-        let port = port.map_or(Some(DEFAULT_PORT), |port| port.parse().ok().filter(|port| *port > 0));
-        let is_name = !name.is_empty() && (!name.contains(':') || name.parse::<std::net::Ipv6Addr>().is_ok());
+    fn read(name: &str, port: &str) -> Result<Self, String> {
+        if name.starts_with('@') {
+            return Err("a host that begins with @ is an abstract socket; give the folder of a socket".to_owned());
+        }
+        let port = if port.is_empty() { Some(DEFAULT_PORT) } else { port.trim().parse().ok().filter(|port| *port > 0) };
+        let is_plain_name = !name.is_empty() && !name.contains([':', '[', ']']);
+        let is_host = is_plain_name || name.starts_with('/') || name.parse::<Ipv6Addr>().is_ok();
         match port {
-            Some(port) if is_name => Ok(Self { name, port }),
-            _ => Err("write each host as NAME or NAME:PORT, with commas between them".to_owned()),
+            Some(port) if is_host => Ok(Self { name: name.to_owned(), port }),
+            _ => Err("write each host as NAME or NAME:PORT, with commas between them; as parameters, write \
+                      host=NAME and port=PORT"
+                .to_owned()),
         }
     }
 }
@@ -142,7 +146,7 @@ impl Host {
 impl fmt::Display for Host {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { name, port } = self;
-        if name.contains(':') { write!(f, "[{name}]:{port}") } else { write!(f, "{name}:{port}") }
+        if name.contains(':') && !self.is_socket() { write!(f, "[{name}]:{port}") } else { write!(f, "{name}:{port}") }
     }
 }
 

@@ -3,6 +3,7 @@
 mod address;
 mod cancel;
 mod connection;
+mod dialects;
 mod forms;
 mod hosts;
 mod parameters;

@@ -3,6 +3,8 @@
 
 use std::{collections::BTreeMap, env};
 
+use super::{dialects::Dialect, forms::Pairs};
+
 /// The values of the parameters, by name.
 pub(super) type Parameters = BTreeMap<&'static str, String>;
 
@@ -41,6 +43,8 @@ const KNOWN: &[(&str, &str, Use)] = &[
     ("gssencmode", "PGGSSENCMODE", Use::Only(&["disable", "prefer"])),
     ("min_protocol_version", "PGMINPROTOCOLVERSION", Use::Only(&["3.0"])),
     ("replication", "", Use::Only(&["false", "off", "no", "0"])),
+    // All hosts are asked for their roles, and the primary is used.
+    ("target_session_attrs", "", Use::Only(&["any", "read-write", "primary", "prefer-standby"])),
     ("require_auth", "PGREQUIREAUTH", Use::Only(&[])),
     ("requirepeer", "PGREQUIREPEER", Use::Only(&[])),
     ("sslcrl", "PGSSLCRL", Use::Only(&[])),
@@ -56,8 +60,6 @@ const KNOWN: &[(&str, &str, Use)] = &[
     ("keepalives_idle", "", Use::PassedOn),
     ("keepalives_interval", "", Use::PassedOn),
     ("options", "", Use::PassedOn),
-    // All hosts are asked for their roles.
-    ("target_session_attrs", "", Use::Harmless),
     ("load_balance_hosts", "", Use::Harmless),
     ("client_encoding", "", Use::Harmless),
     ("fallback_application_name", "", Use::Harmless),
@@ -75,17 +77,36 @@ const KNOWN: &[(&str, &str, Use)] = &[
     ("supa", "", Use::Harmless),
 ];
 
+/// An empty value resets a parameter to its default. For these it is refused: it is more likely a variable that was not set.
+const NEVER_EMPTY: [&str; 4] = ["log", "ssl", "sslmode", "channel_binding"];
+
 /// Validates the given parameters, and adds others from the environment. If `may_be_password`, errors omit unknown names.
-pub(super) fn resolve(given: Vec<(String, String)>, may_be_password: bool) -> Result<Parameters, String> {
+pub(super) fn resolve(given: Pairs, dialect: Dialect, may_be_password: bool) -> Result<Parameters, String> {
     let variable = |name: &str| env::var(name).ok().filter(|value| !name.is_empty() && !value.is_empty());
     let mut parameters: Parameters = KNOWN.iter().filter_map(|(name, of, _)| Some((*name, variable(of)?))).collect();
+    if parameters.contains_key("sslmode") {
+        parameters.remove("requiressl");
+    }
+    if !dialect.reads_variables() {
+        refuse_variables(&parameters, &given)?;
+    }
     for (name, value) in given {
         let Some((name, ..)) = KNOWN.iter().find(|(known, ..)| *known == name) else {
             let name = if may_be_password { "one of its parameters" } else { &name };
             return Err(format!("{name} is unknown; the parameters are those of libpq, and log"));
         };
-        // An empty name of a log is more likely a variable that was not set than a wish for the default.
-        if !value.is_empty() || *name == "log" {
+        // These two are older spellings of `sslmode`, so a later `sslmode` overrides them.
+        if *name == "sslmode" {
+            parameters.remove("ssl");
+            parameters.remove("requiressl");
+        }
+        // This demands nothing, and takes no earlier demand back.
+        if *name == "ssl" && value.eq_ignore_ascii_case("false") {
+            continue;
+        }
+        if value.is_empty() && !NEVER_EMPTY.contains(name) {
+            parameters.remove(name);
+        } else {
             parameters.insert(name, value);
         }
     }
@@ -100,6 +121,26 @@ pub(super) fn resolve(given: Vec<(String, String)>, may_be_password: bool) -> Re
         }
     }
     Ok(parameters)
+}
+
+/// Refuses a variable that would lead elsewhere than a driver that ignores it, or would switch TLS off.
+fn refuse_variables(of_variables: &Parameters, given: &Pairs) -> Result<(), String> {
+    for (name, variable, _) in KNOWN {
+        let Some(value) = of_variables.get(name) else { continue };
+        let matters = match *name {
+            "host" | "hostaddr" | "dbname" => true,
+            "port" => value != "5432",
+            "sslmode" => value == "disable",
+            _ => false,
+        };
+        if matters && given.iter().all(|(other, _)| other != name) {
+            return Err(format!(
+                "its driver ignores the variable {variable}, which psql obeys; put {name} into the address, or unset \
+                 the variable"
+            ));
+        }
+    }
+    Ok(())
 }
 
 /// Formats the parameters that the client library reads as the query of a URL.

@@ -36,15 +36,24 @@ pub(super) enum Mode {
 impl Mode {
     pub(super) fn of(address: &Address) -> Result<Self, &'static str> {
         let is = |name, value: &str| address.parameter(name).is_some_and(|it| it.eq_ignore_ascii_case(value));
-        let demanded = (is("ssl", "true") || is("requiressl", "1")) && !trusts_system(address);
-        match (address.parameter("sslmode").or(demanded.then_some("require")), trusts_system(address)) {
-            (Some("verify-full"), _) | (None, true) => Ok(Self::VerifyFull),
-            (_, true) => Err("anybody can get a certificate that sslrootcert=system trusts; use sslmode=verify-full"),
-            (Some("disable"), _) => Ok(Self::Disable),
-            (None | Some("allow" | "prefer"), _) => Ok(Self::Prefer),
-            (Some("require"), _) => Ok(Self::Require),
-            (Some("verify-ca"), _) => Ok(Self::VerifyCa),
-            _ => Err("sslmode is unknown; use disable, allow, prefer, require, verify-ca or verify-full"),
+        let named = match (address.parameter("sslmode"), trusts_system(address)) {
+            (Some("verify-full"), _) | (None, true) => Self::VerifyFull,
+            (_, true) => {
+                return Err("anybody can get a certificate that sslrootcert=system trusts; use sslmode=verify-full");
+            }
+            (Some("disable"), _) => Self::Disable,
+            (None | Some("allow" | "prefer"), _) => Self::Prefer,
+            (Some("require"), _) => Self::Require,
+            (Some("verify-ca"), _) => Self::VerifyCa,
+            _ => return Err("sslmode is unknown; use disable, allow, prefer, require, verify-ca or verify-full"),
+        };
+        // In libpq these replace an earlier `sslmode`, or its variable. Here they never weaken it.
+        if is("ssl", "true") || is("requiressl", "1") {
+            Ok(named.max(Self::Require))
+        } else if is("requiressl", "0") {
+            Ok(named.max(Self::Prefer))
+        } else {
+            Ok(named)
         }
     }
 }

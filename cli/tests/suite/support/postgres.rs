@@ -22,7 +22,6 @@ const NOBODY: u32 = 65_534;
 
 const SETTINGS: &[&str] = &[
     "listen_addresses=127.0.0.1",
-    "unix_socket_directories=",
     // In files of its directory, so that a server that is killed leaves none of it behind.
     "dynamic_shared_memory_type=mmap",
     "wal_keep_size=256MB",
@@ -34,6 +33,8 @@ pub(crate) struct Server {
     programs: PathBuf,
     directory: Scratch,
     port: u16,
+    /// The folder of its Unix socket, or empty if it has none.
+    sockets: PathBuf,
     process: Option<Child>,
 }
 
@@ -78,6 +79,17 @@ impl Server {
 
     pub(crate) fn port(&self) -> u16 {
         self.port
+    }
+
+    /// Gives it a Unix socket in this folder, which it must be allowed to write.
+    pub(crate) fn listen_in(&mut self, folder: &Path) {
+        self.sockets = folder.to_owned();
+        self.restart();
+    }
+
+    /// The `psql` of its release, without arguments or variables.
+    pub(crate) fn bare_psql(&self) -> Command {
+        self.command("psql")
     }
 
     /// Its address, without parameters.
@@ -161,6 +173,7 @@ impl Server {
         let log = fs::File::options().create(true).append(true).open(self.directory.path().join("log"));
         let mut command = self.command("postgres");
         command.args(["-D", "data", "-p", &self.port.to_string()]).args(SETTINGS.iter().flat_map(|it| ["-c", it]));
+        command.arg("-k").arg(&self.sockets);
         self.process = Some(command.stdout(Stdio::null()).stderr(log.expect("can be made")).spawn().expect("starts"));
         until("the server answers", || {
             let ended = self.process.as_mut().and_then(|process| process.try_wait().expect("is ours"));
@@ -177,7 +190,7 @@ impl Server {
     fn new(programs: PathBuf, port: u16) -> Self {
         let directory = Scratch::new("postgres");
         hand_over(directory.path());
-        Self { programs, directory, port, process: None }
+        Self { programs, directory, port, sockets: PathBuf::new(), process: None }
     }
 
     fn command(&self, program: &str) -> Command {
