@@ -80,11 +80,8 @@ pub(crate) fn run(terminal: &Terminal, arguments: &ServeArguments) -> anyhow::Re
         // Port 0 means any: only the listener knows which.
         let address = listener.local_addr()?;
         let (trigger, shutdown) = Trigger::new();
-        let spans = collector.map(|collector| {
-            let (spans, exported) = Spans::channel();
-            tokio::spawn(export(exported, collector));
-            spans
-        });
+        let exporter = collector.map(Exporter::start);
+        let spans = exporter.as_ref().map(|exporter| exporter.spans.clone());
         // The host check protects against DNS rebinding; a rebound page has no token, so with --auth it is not needed.
         let hosts = (!settings.auth).then_some(settings.hosts);
         let (limits, cors_origins) = (settings.limits, settings.cors);
@@ -113,17 +110,45 @@ pub(crate) fn run(terminal: &Terminal, arguments: &ServeArguments) -> anyhow::Re
             }
         };
         let mut serving = std::pin::pin!(serving);
-        tokio::select! {
+        let served = tokio::select! {
             biased;
-            result = &mut serving => result.map_err(failed)?,
+            result = &mut serving => result,
             () = interrupt.wait() => {
                 tracing::info!("the bus is shutting down, since it got {}", signals.received().await);
                 trigger.pull();
-                serving.await.map_err(failed)?;
+                serving.await
             }
+        };
+        if let Some(exporter) = exporter {
+            exporter.finish().await;
         }
+        served.map_err(failed)?;
         Ok(Exit::Passed)
     })
+}
+
+/// The task that sends spans to a collector.
+struct Exporter {
+    spans: Spans,
+    task: tokio::task::JoinHandle<()>,
+}
+
+impl Exporter {
+    /// A collector that does not respond delays the end of the bus by this long.
+    const LAST_SPANS_DEADLINE: std::time::Duration = std::time::Duration::from_secs(3);
+
+    fn start(collector: Collector) -> Self {
+        let (spans, exported) = Spans::channel();
+        Self { spans, task: tokio::spawn(export(exported, collector)) }
+    }
+
+    /// Sends the spans that still wait.
+    async fn finish(self) {
+        self.spans.close();
+        if tokio::time::timeout(Self::LAST_SPANS_DEADLINE, self.task).await.is_err() {
+            tracing::warn!("the last spans are lost, since the collector does not respond");
+        }
+    }
 }
 
 /// Parses the address of an OpenTelemetry collector.

@@ -191,3 +191,20 @@ async fn spans_that_a_collector_refuses_for_now_are_sent_again_and_those_it_will
     assert_eq!(dropped().await, Some(1), "what was taken in the end is not lost");
     server.shut_down().await;
 }
+
+#[tokio::test]
+async fn the_last_spans_are_sent_when_their_queue_is_closed() {
+    let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port is free");
+    let endpoint = format!("http://{}", listener.local_addr().expect("is bound"));
+    let (spans, exported) = Spans::channel();
+    let server = Server::with(ServerConfig { spans: Some(spans.clone()), ..ServerConfig::default() }).await;
+    let attributes = json!({"traceparent": traceparent("01")});
+    let event = json!({"id": "last", "type": "T", "key": "k", "source": "till", "attributes": attributes});
+    assert_eq!(server.post("/v1/events", &event.to_string()).await.0, 200);
+    server.shut_down().await;
+    spans.close();
+    let exporter = export(exported, Collector::of(&endpoint).expect("is an endpoint"));
+    let both = async { tokio::join!(exporter, collect_after(listener, 1, Vec::new())) };
+    let ((), sent) = timeout(PATIENCE, both).await.expect("the exporter ends");
+    assert!(sent[0]["attributes"].to_string().contains("last"), "{sent:?}");
+}

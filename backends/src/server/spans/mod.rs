@@ -28,7 +28,7 @@ use dacapo_core::{
     wire::{Complete, Deliver, FromBus, Nack, ToBus},
 };
 use serde::Deserialize;
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, watch};
 
 pub use otlp::{Collector, export};
 
@@ -39,6 +39,7 @@ const QUEUE_SPANS_MAX: usize = 4_096;
 #[derive(Debug, Clone)]
 pub struct Spans {
     sender: mpsc::Sender<Span>,
+    is_closed: watch::Sender<bool>,
     /// How many spans the exporter could not deliver to the collector.
     lost: Arc<AtomicU64>,
 }
@@ -47,6 +48,7 @@ pub struct Spans {
 #[derive(Debug)]
 pub struct Exported {
     spans: mpsc::Receiver<Span>,
+    is_closed: watch::Receiver<bool>,
     lost: Arc<AtomicU64>,
 }
 
@@ -55,7 +57,13 @@ impl Spans {
     pub fn channel() -> (Self, Exported) {
         let (sender, spans) = mpsc::channel(QUEUE_SPANS_MAX);
         let lost = Arc::new(AtomicU64::new(0));
-        (Self { sender, lost: Arc::clone(&lost) }, Exported { spans, lost })
+        let (closer, is_closed) = watch::channel(false);
+        (Self { sender, is_closed: closer, lost: Arc::clone(&lost) }, Exported { spans, is_closed, lost })
+    }
+
+    /// Tells the exporter to send the waiting spans at once, and then to end.
+    pub fn close(&self) {
+        self.is_closed.send_replace(true);
     }
 
     /// How many the exporter has lost.

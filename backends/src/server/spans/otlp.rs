@@ -6,14 +6,12 @@
 use std::{sync::atomic::Ordering, time::Duration};
 
 use axum::body::Bytes;
+use futures_util::FutureExt as _;
 use http_body_util::{BodyExt as _, Full};
 use hyper::{Request, client::conn::http1, header};
 use hyper_util::rt::TokioIo;
 use serde_json::{Value, json};
-use tokio::{
-    net::TcpStream,
-    time::{sleep, timeout},
-};
+use tokio::{net::TcpStream, sync::watch, time::timeout};
 
 use super::{Exported, Span};
 
@@ -44,25 +42,50 @@ impl Collector {
     }
 }
 
-/// Sends spans until the server that makes them is gone.
+/// Sends spans until their queue is [closed](super::Spans::close) and empty.
 pub async fn export(mut exported: Exported, collector: Collector) {
-    while let Some(first) = exported.spans.recv().await {
-        let mut batch = vec![first];
-        let batch_timer = sleep(BATCH_DELAY);
-        tokio::pin!(batch_timer);
-        while batch.len() < BATCH_MAX {
-            tokio::select! {
-                biased;
-                span = exported.spans.recv() => match span {
-                    Some(span) => batch.push(span),
-                    None => break,
-                },
-                () = &mut batch_timer => break,
-            }
+    loop {
+        let batch = next_batch(&mut exported).await;
+        if batch.is_empty() {
+            return;
         }
-        let lost = send_with_retries(&collector, &batch, &exported).await;
+        let lost = send_with_retries(&collector, &batch, &mut exported.is_closed).await;
         exported.lost.fetch_add(lost, Ordering::Relaxed);
     }
+}
+
+/// Waits for a span, and briefly for more. Once the queue is closed, it returns only those that are there.
+async fn next_batch(Exported { spans, is_closed, .. }: &mut Exported) -> Vec<Span> {
+    let mut batch = Vec::new();
+    let gather = async {
+        batch.extend(spans.recv().await);
+        let fill = async {
+            while batch.len() < BATCH_MAX
+                && let Some(span) = spans.recv().await
+            {
+                batch.push(span);
+            }
+        };
+        let _ = timeout(BATCH_DELAY, fill).await;
+    };
+    tokio::select! {
+        biased;
+        () = closed(is_closed) => {}
+        () = gather => {}
+    }
+    let room = BATCH_MAX - batch.len();
+    batch.extend(std::iter::from_fn(|| spans.try_recv().ok()).take(room));
+    batch
+}
+
+/// Returns when the queue is closed, or all its senders are gone.
+async fn closed(is_closed: &mut watch::Receiver<bool>) {
+    let _ = is_closed.wait_for(|is_closed| *is_closed).await;
+}
+
+/// A collector may ask for a longer pause than the back-off's, but not for a shorter one: it rounds down to whole seconds.
+fn retry_delay(back_off: Duration, retry_after: Option<Duration>) -> Duration {
+    back_off.max(retry_after.unwrap_or_default()).min(RETRY_DELAY_MAX)
 }
 
 /// A collector's response to a batch.
@@ -78,10 +101,11 @@ enum CollectorReply {
 
 /// Sends a batch until the collector accepts or refuses it, and returns how many spans are lost.
 /// A span that is sent twice does no harm, since it has the same id.
-async fn send_with_retries(collector: &Collector, batch: &[Span], exported: &Exported) -> u64 {
+async fn send_with_retries(collector: &Collector, batch: &[Span], is_closed: &mut watch::Receiver<bool>) -> u64 {
     let count = batch.len() as u64;
     let mut pause = RETRY_DELAY_FIRST;
     loop {
+        let is_last_attempt = closed(is_closed).now_or_never().is_some();
         let mut retry_after = None;
         match timeout(DEADLINE, send(collector, batch)).await {
             Ok(Ok(CollectorReply::Taken { rejected: 0 })) => return 0,
@@ -100,10 +124,11 @@ async fn send_with_retries(collector: &Collector, batch: &[Span], exported: &Exp
             Ok(Err(error)) => tracing::warn!(%error, count, "spans cannot be sent for now; they are sent again"),
             Err(_) => tracing::warn!(count, "the collector does not respond; the spans are sent again"),
         }
-        if exported.spans.is_closed() {
+        if is_last_attempt {
+            tracing::warn!(count, "spans are lost, since the bus ends");
             return count;
         }
-        sleep(retry_after.unwrap_or(pause).min(RETRY_DELAY_MAX)).await;
+        let _ = timeout(retry_delay(pause, retry_after), closed(is_closed)).await;
         pause = (pause * 2).min(RETRY_DELAY_MAX);
     }
 }
@@ -187,6 +212,12 @@ mod tests {
         assert_eq!(parse_reply(503, second, b""), CollectorReply::Later { status: 503, after: second });
         assert_eq!(parse_reply(429, None, b""), CollectorReply::Later { status: 429, after: None });
         assert_eq!(parse_reply(400, second, b""), CollectorReply::Refused { status: 400 });
+    }
+
+    #[test]
+    fn a_collector_can_lengthen_the_back_off_but_not_shorten_it() {
+        let delay = |asked: u64| retry_delay(RETRY_DELAY_FIRST, Some(Duration::from_secs(asked)));
+        assert_eq!([0, 2, u64::MAX].map(delay), [RETRY_DELAY_FIRST, Duration::from_secs(2), RETRY_DELAY_MAX]);
     }
 
     #[test]
