@@ -263,7 +263,7 @@ impl Partial {
 
     /// Gives the file its final name, unless that is taken. If the name cannot be made durable, it is removed again.
     pub(super) fn rename_to(self, to: &Path) -> Result<(), StoreError> {
-        match self.files.link(&self.path, to) {
+        match self.files.give_name(&self.path, to) {
             Ok(()) => {}
             Err(error) if error.kind() == ErrorKind::AlreadyExists => return Err(exists_error(to)),
             Err(error) => return Err(io_error(to, &error)),

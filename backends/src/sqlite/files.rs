@@ -58,9 +58,20 @@ pub trait Files: fmt::Debug + Send + Sync {
     fn size(&self, path: &Path) -> io::Result<u64>;
 
     /// Creates a hard link `name` to a file, and fails if that name exists. Neither name has to be durable afterwards.
+    /// On a file system without hard links, the error is [`ErrorKind::Unsupported`].
     fn link(&self, path: &Path, name: &Path) -> io::Result<()>;
 
-    /// Renames a file atomically, and replaces any file of that name. Only a follower needs it.
+    /// Gives a file a name that no file has. The caller removes the former name, which stays where there are hard links.
+    fn give_name(&self, path: &Path, name: &Path) -> io::Result<()> {
+        match self.link(path, name) {
+            Err(error) if error.kind() != ErrorKind::Unsupported => Err(error),
+            Err(_) if self.exists(name) => Err(ErrorKind::AlreadyExists.into()),
+            Err(_) => self.rename(path, name),
+            Ok(()) => Ok(()),
+        }
+    }
+
+    /// Renames a file atomically, and replaces any file of that name. Only a follower needs it, and a disk without hard links.
     fn rename(&self, path: &Path, name: &Path) -> io::Result<()> {
         let _ = (path, name);
         Err(ErrorKind::Unsupported.into())
@@ -180,7 +191,11 @@ impl Files for SystemFiles {
 
     fn link(&self, path: &Path, name: &Path) -> io::Result<()> {
         // Unlike a rename, this never overwrites a file.
-        fs::hard_link(path, name)
+        fs::hard_link(path, name).map_err(|error| match error.raw_os_error() {
+            // Linux reports the first for FAT, exFAT and FUSE. Shares and macOS report the second.
+            Some(libc::EPERM | libc::ENOTSUP) => io::Error::new(ErrorKind::Unsupported, error),
+            _ => error,
+        })
     }
 
     fn rename(&self, path: &Path, name: &Path) -> io::Result<()> {
@@ -245,6 +260,11 @@ impl Files for SystemFiles {
             }
         }
     }
+}
+
+/// Gives a finished file a name that no file has, as [`Files::give_name`] does.
+pub fn give_name(path: &Path, name: &Path) -> io::Result<()> {
+    SystemFiles.give_name(path, name)
 }
 
 /// A `GoOn` that never asks to stop.

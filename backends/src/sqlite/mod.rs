@@ -96,7 +96,7 @@ pub use self::{
     backup::check_name as check_backup_name,
     chain::ChainHeadError,
     chain::{Altered, ChainHead, ChainReport, follow as chained},
-    files::{Files, Held, Pace, Vfs},
+    files::{Files, Held, Pace, Vfs, give_name},
     personal::backup::{RestoreOptions, move_values_out, values_beside},
     reads::standing::Standing,
     restore::{After, Former, Restored, give_up_replacing, lacks_log, restore, restore_with},

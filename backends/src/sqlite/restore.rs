@@ -434,7 +434,11 @@ impl StagedCopy {
         let aside = aside::reserve(store).map_err(|error| io_error(store, &error))?;
         let has_side_files = SUFFIXES.iter().any(|ending| *ending != "-spare" && beside(store, ending).exists());
         if store.exists() && !has_side_files {
-            return self.exchange(store, &aside).map_err(|error| io_error(store, &error)).map(|()| Some(aside));
+            match self.exchange(store, &aside) {
+                // Without hard links, the file is moved aside as several are.
+                Err(error) if error.kind() == ErrorKind::Unsupported => {}
+                exchanged => return exchanged.map_err(|error| io_error(store, &error)).map(|()| Some(aside)),
+            }
         }
         let mut moved: Vec<(PathBuf, PathBuf)> = Vec::new();
         let mut replace = || {
@@ -453,7 +457,7 @@ impl StagedCopy {
                 }
             }
             files::sync_directory(store)?;
-            SystemFiles.link(&self.path, store)?;
+            SystemFiles.give_name(&self.path, store)?;
             files::sync_directory(store)?;
             Ok(!moved.is_empty() || copied > 0)
         };

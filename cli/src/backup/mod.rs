@@ -11,7 +11,7 @@ use std::{
 use anyhow::{Context as _, bail};
 use dacapo_backends::{
     SqliteReader,
-    sqlite::{Options, check_backup_name, move_values_out, values_beside},
+    sqlite::{Options, check_backup_name, give_name, move_values_out, values_beside},
 };
 use dacapo_core::store::{BackedUp, Reader as _};
 use dacapo_picture::words::count;
@@ -82,8 +82,7 @@ fn download(bus: &Client, to: &Path, rate: Option<u64>) -> anyhow::Result<Backed
     reader.current_term()?;
     drop(reader);
     move_values_out(&partial.0, to, &Options::default()).map_err(store::cli_error)?;
-    // Unlike a rename, a link never overwrites an existing file.
-    fs::hard_link(&partial.0, to).map_err(|error| match error.kind() {
+    give_name(&partial.0, to).map_err(|error| match error.kind() {
         std::io::ErrorKind::AlreadyExists => exists_error(to),
         _ => anyhow::Error::new(error).context(format!("cannot write {}", to.display())),
     })?;
@@ -112,7 +111,7 @@ impl PartialFile {
 
 impl Drop for PartialFile {
     fn drop(&mut self) {
-        // After success, this removes only the second name of the backup.
+        // After success, this removes at most the second name of the backup.
         let _ = fs::remove_file(&self.0);
     }
 }

@@ -3,6 +3,8 @@
 mod alerts;
 mod backup_lag;
 mod following;
+#[cfg(target_os = "linux")]
+mod no_hard_links;
 mod old_calls;
 mod pause;
 pub(crate) mod restore;

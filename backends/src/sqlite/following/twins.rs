@@ -55,10 +55,12 @@ impl Twins {
         let (swapping, twin) = (beside(&twins.path, SWAP_SUFFIX), beside(&twins.path, TWIN_SUFFIX));
         // A swap was interrupted: before the twin got the real name if it still exists, or else after that.
         if twins.files.exists(&swapping) {
-            if twins.files.exists(&twin) {
-                twins.remove(&swapping)?;
-            } else {
+            if !twins.files.exists(&twin) {
                 twins.with_path(twins.files.rename(&swapping, &twin))?;
+            } else if twins.is_missing() {
+                twins.with_path(twins.files.rename(&swapping, &twins.path))?;
+            } else {
+                twins.remove(&swapping)?;
             }
         }
         twins.is_named = twins.was_named();
@@ -74,7 +76,7 @@ impl Twins {
         self.files.exists(&beside(&self.path, DAMAGED))
     }
 
-    /// Gives the named copy a hard link, under which it survives being replaced. Returns that path, or `None` if it is missing.
+    /// Keeps the named copy under a second name, where it survives being replaced. Returns that path, or `None` if it is missing.
     pub(super) fn keep_aside(&self) -> Result<Option<PathBuf>, StoreError> {
         if self.is_missing() {
             return Ok(None);
@@ -84,7 +86,12 @@ impl Twins {
             number += 1;
             aside = beside(&self.path, &format!("{DAMAGED}-{number}"));
         }
-        self.with_path(self.files.link(&self.path, &aside))?;
+        match self.files.link(&self.path, &aside) {
+            Err(error) if error.kind() == io::ErrorKind::Unsupported => {
+                self.with_path(self.files.copy(&self.path, &aside))?
+            }
+            linked => self.with_path(linked)?,
+        }
         Ok(Some(aside))
     }
 
@@ -139,6 +146,7 @@ impl Twins {
     }
 
     /// Swaps the two copies. The twin must be closed. At any moment the real name leads to one of the two.
+    /// Without hard links it is missing between two renames, and a restore takes the twin then.
     pub(super) fn swap(&mut self) -> Result<(), StoreError> {
         if !self.is_named {
             // A damaged file may have left its twin.
@@ -146,7 +154,7 @@ impl Twins {
             return self.promote_twin();
         }
         let swapping = beside(&self.path, SWAP_SUFFIX);
-        self.with_path(self.files.link(&self.path, &swapping))?;
+        self.with_path(self.files.give_name(&self.path, &swapping))?;
         self.promote_twin()?;
         self.with_path(self.files.rename(&swapping, &self.twin()))
     }
