@@ -116,7 +116,9 @@ async fn who_is_cut_off_before_the_first_event_misses_nothing() {
         assert!(source.head.contains(header), "{header}: {}", source.head);
     }
     let first = source.next().await.expect("is open");
-    assert_eq!(first, ServerSentEvent { id: Some("1".to_owned()), retry: Some(1_000), ..ServerSentEvent::default() });
+    // It has data, since some clients drop an id without any, and a name, so that it does not reach `onmessage`.
+    let [id, event, data] = ["1", "start", r#"{"position":1}"#].map(|text| Some(text.to_owned()));
+    assert_eq!(first, ServerSentEvent { id, event, data, retry: Some(1_000) });
     drop(source);
     publish(&server, &["b"]).await;
     let mut source = Source::open(&server, "/v1/events?type=Paid", "last-event-id: 1\r\n").await;

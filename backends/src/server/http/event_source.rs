@@ -60,6 +60,8 @@ pub(super) async fn stream(
     // The log does not have the place that the client named, so the stream starts at its beginning.
     let first = match other_log.map(HttpError::from) {
         Some(error) => first.event("reset").data(serde_json::to_string(&error.problem()).unwrap_or_default()),
+        // Some clients, such as `eventsource` for Node, drop an id without data. They would resume from a later end of the log.
+        None if follower.starts_at_end => first.event("start").data(format!(r#"{{"position":{}}}"#, follower.after())),
         None => first,
     };
     let events = stream::unfold((follower, ids), |(mut follower, ids)| async {

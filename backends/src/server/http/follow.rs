@@ -30,6 +30,8 @@ pub(super) struct Follower {
     asks_for_requests: bool,
     /// The log has been scanned up to this position.
     after: Position,
+    /// Whether the client has named no place to start from.
+    pub(super) starts_at_end: bool,
     page: VecDeque<Arc<Event>>,
     /// When the last item was yielded.
     sent_at: Timestamp,
@@ -68,7 +70,7 @@ impl Follower {
             None | Some("") => fields.place("cursor")?,
             Some(id) => Some(Place::read("Last-Event-ID", id)?),
         };
-        let losses = shared.losses();
+        let (starts_at_end, losses) = (resumed.is_none(), shared.losses());
         // This asks the store, since a client may have read a page's end before the driver learned of it.
         let other = match resumed {
             Some(place) => place.missing_in(shared).await?,
@@ -85,6 +87,7 @@ impl Follower {
             query,
             asks_for_requests: fields.flag("requests")?,
             after,
+            starts_at_end,
             page: VecDeque::new(),
             sent_at: shared.world.clock.now().monotonic,
             failed: false,
