@@ -98,10 +98,6 @@ impl HttpState {
     pub(crate) async fn respond_mounted(&self, route: Route, mut http: axum::http::Request<Body>) -> HttpResponse {
         // Here only the program's middleware may name the caller.
         http.headers_mut().remove(CALLER_HEADER);
-        // `HEAD` is answered like `GET`, and axum drops the body.
-        if http.method() == axum::http::Method::HEAD {
-            *http.method_mut() = axum::http::Method::GET;
-        }
         let (mut parts, body) = http.into_parts();
         let Ok(path_params) = RawPathParams::from_request_parts(&mut parts, &()).await else {
             return to_http(Response::error(400, "the path is not UTF-8 with valid percent-escapes; encode it"));
@@ -239,6 +235,9 @@ fn trace_of(headers: &HeaderMap) -> Attributes {
 
 fn header_of(headers: &HeaderMap, name: &str) -> Result<Option<String>, String> {
     let Some(value) = headers.get(name) else { return Ok(None) };
+    if headers.get_all(name).iter().any(|other| other != value) {
+        return Err(format!("the {name} header has several values; send one"));
+    }
     match value.to_str() {
         Ok("") => Err(format!("the {name} header is empty; leave it out or give it a value")),
         Ok(text) if text.len() > HEADER_BYTES_MAX => {

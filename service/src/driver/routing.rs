@@ -1,6 +1,9 @@
 //! Matches an HTTP path and query to a route of the service and its parameters. These are pure functions, with no HTTP library.
 
-use std::{borrow::Cow, collections::BTreeMap};
+use std::{
+    borrow::Cow,
+    collections::{BTreeMap, btree_map::Entry},
+};
 
 use dacapo_core::uri::{decoded, decoded_field};
 
@@ -29,6 +32,7 @@ pub struct Unrouted {
 }
 
 /// Returns a request's route and its parameters: the values of the path's `{…}` segments, and the query's fields.
+/// A route gets one value for each name, so a name with different values is refused. `HEAD` finds the route of `GET`.
 pub fn find(
     routes: &[Route],
     method: &str,
@@ -51,7 +55,17 @@ pub fn find(
         return refuse(400, "the query is not UTF-8 with valid percent-escapes; encode it");
     };
     for (name, value) in fields {
-        parameters.entry(name).or_insert(value);
+        match parameters.entry(name) {
+            Entry::Vacant(free) => drop(free.insert(value)),
+            Entry::Occupied(taken) if *taken.get() == value => {}
+            Entry::Occupied(taken) => {
+                let name = taken.key();
+                return refuse(
+                    400,
+                    &format!("the parameter {name:?} has several values; send one, or a list in the body"),
+                );
+            }
+        }
     }
     Ok((route, parameters))
 }
@@ -73,7 +87,9 @@ fn not_allowed(allowed: &[Route]) -> Response {
 
 /// Joins the methods of `routes` with commas.
 pub(super) fn method_list(routes: &[Route]) -> String {
-    routes.iter().map(|route| route.method.as_str()).collect::<Vec<_>>().join(", ")
+    let names =
+        routes.iter().map(|route| if route.method == Method::Get { "GET, HEAD" } else { route.method.as_str() });
+    names.collect::<Vec<_>>().join(", ")
 }
 
 /// The names in the `{…}` of a route's path.
@@ -121,6 +137,8 @@ fn placeholder(part: &str) -> Option<&str> {
 /// Finds the route; of two that match, the first wins.
 fn route(routes: &[Route], method: &str, path: &str) -> RouteMatch {
     let Some(segments) = segments_of(path) else { return RouteMatch::Malformed };
+    // The server drops the body of the response.
+    let method = if method == "HEAD" { "GET" } else { method };
     let mut methods = Vec::new();
     for route in routes {
         let Some(parameters) = match_template(route.path, path, &segments) else { continue };
@@ -169,12 +187,12 @@ fn match_template(template: &str, path: &str, segments: &[Cow<'_, str>]) -> Opti
     parts.next().is_none().then_some(parameters)
 }
 
-/// Parses a query. The first field of each name wins. Returns `None` if a field cannot be decoded.
-pub(crate) fn parse_query(query: &str) -> Option<BTreeMap<String, String>> {
-    let mut fields = BTreeMap::new();
+/// Parses a query. Returns `None` if a field cannot be decoded.
+pub(crate) fn parse_query(query: &str) -> Option<Vec<(String, String)>> {
+    let mut fields = Vec::new();
     for field in query.split('&').filter(|field| !field.is_empty()) {
         let (name, value) = field.split_once('=').unwrap_or((field, ""));
-        fields.entry(decoded_field(name)?).or_insert(decoded_field(value)?);
+        fields.push((decoded_field(name)?, decoded_field(value)?));
     }
     Some(fields)
 }
@@ -201,13 +219,13 @@ mod tests {
         assert_eq!(route(&routes(), "GET", "/accounts/%zz"), RouteMatch::Malformed);
         assert_eq!(route(&routes(), "GET", "/accounts/%ff"), RouteMatch::Malformed);
         assert_eq!(route(&routes(), "DELETE", "/accounts"), RouteMatch::OtherMethods(routes()[..2].to_vec()));
-        assert_eq!(route(&routes(), "HEAD", "/accounts/x/statement"), RouteMatch::OtherMethods(routes()[2..].to_vec()));
+        assert_eq!(route(&routes(), "HEAD", "/accounts"), route(&routes(), "GET", "/accounts"));
     }
 
     #[test]
     fn a_last_placeholder_with_a_star_takes_the_rest_of_the_path() {
         let routes = [Route { method: Method::Get, path: "/files/{*rest}" }];
-        let parameters = |path: &str| find(&routes, "GET", path, "rest=query").ok().map(|(_, parameters)| parameters);
+        let parameters = |path: &str| find(&routes, "GET", path, "").ok().map(|(_, parameters)| parameters);
         assert_eq!(parameters("/files/"), None);
         for (path, rest) in [("/files/a", "a"), ("/files/a/b%20c/", "a/b c/")] {
             let found = parameters(path).expect("is routed");
@@ -219,8 +237,18 @@ mod tests {
     #[test]
     fn queries_are_forms() {
         let fields = parse_query("a=1+2&b=%26&a=3&c").expect("is text");
-        let expected = [("a", "1 2"), ("b", "&"), ("c", "")];
-        assert_eq!(fields, expected.map(|(name, value)| (name.to_owned(), value.to_owned())).into());
+        let expected = [("a", "1 2"), ("b", "&"), ("a", "3"), ("c", "")];
+        assert_eq!(fields, expected.map(|(name, value)| (name.to_owned(), value.to_owned())));
         assert_eq!(parse_query("a=%"), None);
+    }
+
+    #[test]
+    fn a_name_with_different_values_is_refused() {
+        let find =
+            |query: &str| find(&routes(), "GET", "/accounts/7/statement", query).map_err(|it| it.response.status);
+        for query in ["a=1&a=2", "a=1&%61=", "id=8"] {
+            assert_eq!(find(query), Err(400), "{query}");
+        }
+        assert_eq!(find("a=1&id=7&a=1"), Ok(find("a=1").expect("is routed")));
     }
 }

@@ -116,7 +116,8 @@ impl<'a> RuleRequest<'a> {
             service: &answered.service,
             method: &answered.method,
             path: answered.path(),
-            query: query.unwrap_or_default(),
+            // Of a name that is repeated, the first value counts.
+            query: query.into_iter().flatten().rev().collect(),
             body: &answered.body,
             caller: answered.caller.as_deref(),
             status: answered.status,
