@@ -10,7 +10,7 @@ use dacapo_picture::{
     detail::{Breach, Ending},
     words::{clipped, count, grouped, span},
 };
-use dacapo_service::invariants::{Lookup, Rule, RuleTally, happened};
+use dacapo_service::invariants::{Lookup, Rule, RuleTally};
 use serde::Serialize;
 
 use crate::{Error, Snapshot, Source, State, history::Inquiry};
@@ -460,7 +460,7 @@ fn write_events(f: &mut fmt::Formatter<'_>, events: &[Arc<Event>]) -> fmt::Resul
             }
             _ => format!("{event_type} on {key}@{version} {data}").trim_end().to_owned(),
         });
-        writeln!(f, "  {:>8}  {}  {what}", position.0, rfc3339_millis(happened(event)))?;
+        writeln!(f, "  {:>8}  {}  {what}", position.0, rfc3339_millis(event.happened()))?;
     }
     Ok(())
 }

@@ -18,6 +18,9 @@ pub const TRACESTATE: &str = "tracestate";
 /// The attribute with data that programs pass along a trace, in the format of W3C Baggage.
 pub const BAGGAGE: &str = "baggage";
 
+/// The attribute that names a cause which is no event of this log, or one of another correlation.
+pub const OUTSIDE_CAUSE: &str = "outsidecause";
+
 /// Whether `text` is a valid `traceparent`: a version, a non-zero trace and span, and flags, in lower-case hexadecimal.
 pub fn is_traceparent(text: &str) -> bool {
     let is_hex = |part: &str, digits: usize| {

@@ -16,6 +16,7 @@ use crate::{
     attributes::Attributes,
     json,
     names::{CorrelationId, EventId, EventType, Key, Position, Source, Version},
+    own_time,
     personal::SplitData,
     time::WallTime,
 };
@@ -225,6 +226,13 @@ pub struct Event {
 }
 
 impl Event {
+    /// When it happened: its attribute `time`, which imported events and CloudEvents have, or else when the bus accepted it.
+    /// That is never after the bus accepted it, whatever its publisher's clock says, and never before 1970.
+    pub fn happened(&self) -> WallTime {
+        let own = self.attributes.get(own_time::ATTRIBUTE).and_then(own_time::of_attribute);
+        own.map_or(self.time, |own| own.min(self.time))
+    }
+
     /// The size of its names, payload and attributes, without the JSON around them. Pages and budgets of memory count this.
     pub fn bytes(&self) -> usize {
         let Self { id, event_type, key, correlation, causation, source, data, attributes, .. } = self;

@@ -92,6 +92,8 @@ pub mod narrate;
 pub mod notice;
 pub mod origin;
 #[doc(hidden)]
+pub mod own_time;
+#[doc(hidden)]
 pub mod pause;
 pub mod personal;
 pub mod planted;

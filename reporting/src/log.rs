@@ -216,7 +216,7 @@ impl Log {
         }
         let mut filter = filter.clone();
         if filter.needs_first() {
-            filter.resolve(self.first()?);
+            filter.resolve(self.at(Position(1))?.map_or_default(|first| first.happened()));
         }
         Ok(filter)
     }

@@ -22,6 +22,9 @@ def a_publish_is_accepted_once_and_only_if_its_demands_hold(world):
     [found], version = client.do("read", key="ann", types=["Deposited"])
     same((found["id"], found["source"], found["attributes"], version), ("a", "puppet", {"colour": "red"}, 2))
     same(client.do("read", key="nobody"), [[], 0])
+    # Limits count bytes of UTF-8, and this is exactly 1 MiB with its quotes.
+    same(client.publish(event("Other", "eva", "я" * ((1 << 19) - 1))), [[3, 1, False]])
+    same(client.publish(event("Other", "eva", "я" * (1 << 19))), ("Refused", "data_too_large"))
 
 
 @rule("client")

@@ -438,3 +438,20 @@ async fn what_the_python_sdk_sends_it_reads_again() {
     assert_eq!(String::from_utf8_lossy(&output.stdout).trim(), "both modes there and back");
     server.shut_down().await;
 }
+
+#[tokio::test]
+async fn the_events_of_a_batch_are_as_unrelated_as_single_ones() {
+    let server = Server::start().await;
+    // An earlier release has stored these two with one correlation.
+    let stored = ["a", "b"].map(|id| json!({"id": id, "type": "T", "key": "/s", "source": "/s"}));
+    assert_eq!(server.post("/v1/events", &json!(stored).to_string()).await.0, 200);
+    let mut batch =
+        ["a", "b", "c", "d", "e"].map(|id| json!({"specversion": "1.0", "id": id, "source": "/s", "type": "T"}));
+    batch[4]["causationid"] = json!("d");
+    let header = "content-type: application/cloudevents-batch+json\r\n";
+    assert_eq!(exchange(&server, "POST", "/v1/events", header, &json!(batch).to_string()).await.0, 200);
+    let (_, log) = server.get("/v1/events").await;
+    let correlations: Value = (0..5).map(|index| log["events"][index]["correlation"].clone()).collect();
+    assert_eq!(correlations, json!(["a", "a", "c", "d", "d"]));
+    server.shut_down().await;
+}

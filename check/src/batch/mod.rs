@@ -12,7 +12,7 @@ use dacapo_core::{
 };
 use dacapo_picture::words::clipped;
 use dacapo_service::invariants::{
-    Case, Entry, Evaluator, LiveStates, Lookup, Memory, NotJudged, Notice, Objection, OpenCall, happened,
+    Case, Entry, Evaluator, LiveStates, Lookup, Memory, NotJudged, Notice, Objection, OpenCall,
 };
 use rusqlite::Connection;
 use serde_json::Value;
@@ -83,7 +83,7 @@ impl<'a> Batch<'a> {
     pub(crate) fn fold(&mut self, evaluator: &mut Evaluator, events: &[impl AsRef<Event>]) -> Result<(), Error> {
         for event in events.iter().map(AsRef::as_ref) {
             // Ids are settled (checked at rest) between commits. An import has years in one commit, so `happened` counts too.
-            let times = (happened(event), event.time);
+            let times = (event.happened(), event.time);
             if times != (self.head.happened, self.head.accepted_at) {
                 let mistakes = evaluator.settle(self);
                 self.record_mistakes(mistakes);

@@ -76,8 +76,7 @@ async fn show(terminal: &Terminal, arguments: &EventsArguments, filter: Filter) 
     if arguments.follow
         && let Source::Bus(bus) = &source
     {
-        // A stream has no upper bound, so the filter applies `until` itself.
-        follow_bus(terminal, bus, &filter, Query { cursor: Some(read_at), until: None, ..query }).await?;
+        follow_bus(terminal, bus, &filter, Query { cursor: Some(read_at), ..query }).await?;
         return Ok(Exit::Passed);
     }
     if arguments.limit.is_none() || arguments.follow {

@@ -69,7 +69,7 @@ impl Source {
         }
         if filter.needs_first() {
             let first = self.read_page(&Query { limit: 1, ..Query::default() }).await?;
-            filter.resolve(first.events.first().map_or_default(|event| event.time));
+            filter.resolve(first.events.first().map_or_default(|event| event.happened()));
         }
         Ok(filter)
     }

@@ -48,12 +48,12 @@ pub(crate) fn run(terminal: &Terminal, arguments: &StateArguments) -> anyhow::Re
         }
     };
     let result = code.state(log.reader(), key, &arguments.at, arguments.changes.then_some(each)).map_err(cli_error)?;
-    let StateAt { service, code, version, position, time, state, .. } = &result;
+    let StateAt { service, code, version, position, happened, state, .. } = &result;
     if state.is_null() && arguments.at == Moment::Now && *version == Version::ZERO {
         return Err(usage(format!("{key} has no event, and {service} holds nothing under that name; check the key")));
     }
     terminal.object("state", &result);
-    let time = time.map_or_default(|time| format!(" ({})", calendar::show(time)));
+    let time = happened.map_or_default(|time| format!(" ({})", calendar::show(time)));
     terminal.line(format_args!(
         "{} at position {position}{time}, by code {code} of {service}",
         strong(format_args!("{key}@{version}"))
@@ -65,8 +65,9 @@ pub(crate) fn run(terminal: &Terminal, arguments: &StateArguments) -> anyhow::Re
 fn print_changes(terminal: &Terminal, event: &Event, before: &Value, after: &Value) {
     let Event { position, time, event_type, key, version, .. } = event;
     let changes = changes(before, after);
-    terminal.object("changed", &json!({ "position": position, "time": time, "event": event_type, "key": key, "version": version, "changes": changes }));
-    terminal.line(format_args!("{position:>7}  {}  {event_type} {key}@{version}", faint(calendar::show(*time))));
+    terminal.object("changed", &json!({ "position": position, "time": time, "happened": event.happened(), "event": event_type, "key": key, "version": version, "changes": changes }));
+    terminal
+        .line(format_args!("{position:>7}  {}  {event_type} {key}@{version}", faint(calendar::show(event.happened()))));
     if changes.is_empty() {
         terminal.line(format_args!("{:9}{}", "", faint("unchanged")));
     }

@@ -5,13 +5,13 @@ use std::fmt::Write as _;
 
 use dacapo_core::{
     Attributes, CorrelationId, Data, EventId, EventType, Expectation, Key, NewEvent, Position, Source, Version,
-    WallTime, bookkeeping::CALL_REQUESTED, personal::Change, timer,
+    WallTime, bookkeeping::CALL_REQUESTED, own_time, personal::Change, timer,
 };
 use serde::Deserialize;
 use serde_json::Value;
 use sha2::{Digest as _, Sha256};
 
-use super::{PublishArguments, time, warnings::Warning};
+use super::{PublishArguments, warnings::Warning};
 
 /// A validated line of input, ready to be published.
 #[derive(Debug)]
@@ -189,16 +189,16 @@ impl Draft {
         // Without a correlation of its own, the event would get that of whichever line begins its batch.
         let default = event.causation.is_none().then(|| CorrelationId::of(event.id.clone()));
         event.correlation = parse_field("correlation", self.correlation)?.or(default);
-        event.attributes = match (text_field("time", self.time)?, self.attributes.get("time")) {
-            (Some(time), None) => {
-                self.attributes.with("time", &time::parse(&time, warnings)?).map_err(|error| error.to_string())?
-            }
-            // In an export, `time` is only the time at which the other bus accepted the event.
-            (Some(time), Some(attribute)) if time != attribute && !is_exported => {
-                let sentence =
-                    "`time` is left out, since `attributes` has another; put one of them into `data`".to_owned();
-                warnings.push(Warning { about: "lines with two times", sentence });
-                self.attributes
+        event.attributes = match (text_field("time", self.time)?, self.attributes.get(own_time::ATTRIBUTE)) {
+            (Some(time), None) => with_time(&self.attributes, &time, warnings)?,
+            // An export keeps its attribute. Its `time` is only the time at which the other bus accepted the event.
+            (time, Some(attribute)) if !is_exported => {
+                if time.is_some_and(|time| time != attribute) {
+                    let sentence =
+                        "`time` is left out, since `attributes` has another; put one of them into `data`".to_owned();
+                    warnings.push(Warning { about: "lines with two times", sentence });
+                }
+                with_time(&self.attributes, attribute, warnings)?
             }
             _ => self.attributes,
         };
@@ -208,6 +208,17 @@ impl Draft {
         }
         Ok(event)
     }
+}
+
+/// Sets the event's own time. A number whose unit had to be guessed gets a warning.
+fn with_time(attributes: &Attributes, written: &str, warnings: &mut Vec<Warning>) -> Result<Attributes, String> {
+    let own_time::OwnTime { text, guessed_unit } = own_time::parse(written)?;
+    if let Some(unit) = guessed_unit {
+        let sentence =
+            format!("`time` {written} is read as {unit}, which is {text}; write it as a date to leave no doubt");
+        warnings.push(Warning { about: "the unit of `time`", sentence });
+    }
+    attributes.clone().with(own_time::ATTRIBUTE, &text).map_err(|error| error.to_string())
 }
 
 /// Derives the id of a line that has none. The ids within a file ascend, which is fastest for a store to index.
@@ -257,6 +268,7 @@ mod tests {
             (r#"{"type":"T","key":"k","amount":1}"#, "unknown field `amount`; put it into `data`"),
             (r#"{"type":"T","key":"k","time":1614556800}"#, "microseconds since 1970"),
             (r#"{"type":"T","key":"k","time":"2021-03-01T12:00:00"}"#, "with its zone"),
+            (r#"{"type":"T","key":"k","attributes":{"time":"0001-01-01T00:00:00Z"}}"#, "not in the years"),
             (r#"[{"type":"T","key":"k"}]"#, "a JSON array"),
             ("{", "each line must be one JSON object"),
         ] {

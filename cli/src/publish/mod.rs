@@ -1,13 +1,13 @@
 //! `dacapo publish`: publishes one event given by flags, or the JSON Lines of a file, in order and exactly once each.
 
 mod calls;
+mod causes;
 pub(crate) mod draft;
 pub(crate) mod lines;
 mod order;
 mod overlap;
 mod personal;
 pub(crate) mod publisher;
-mod time;
 mod warnings;
 
 use std::{

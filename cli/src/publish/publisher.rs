@@ -11,6 +11,7 @@ use dacapo_terminal::{Terminal, exit::Usage, span};
 use serde::Serialize;
 
 use super::{
+    causes,
     draft::{Content, Line},
     overlap,
     personal::PersonalChanges,
@@ -118,6 +119,9 @@ impl<'a> Publisher<'a> {
                     }
                     self.receipts.add(receipt.position, receipt.is_duplicate);
                     self.report_warnings(line);
+                    if let Some(sentence) = causes::warning(line, event) {
+                        self.warnings.warn(line.number, "causes outside the log", &sentence);
+                    }
                     if let Some(stated) = line.version.filter(|stated| *stated != receipt.version) {
                         let sentence = format!(
                             "its `version` is {stated}, but it is version {} of {} in this log; check that no line is \
@@ -129,6 +133,11 @@ impl<'a> Publisher<'a> {
                 }
                 Ok(())
             }
+            Err(ClientError::Refused { reason: Refusal::UnknownCause, .. })
+                if let Some(events) = self.runtime.block_on(causes::move_unknown(&self.bus, batch)) =>
+            {
+                self.publish(&batch.iter().map(|(line, _)| *line).zip(&events).collect::<Vec<_>>())
+            }
             Err(ClientError::Refused { .. } | ClientError::Inconsistent { .. }) if batch.len() > 1 => {
                 let (earlier, later) = batch.split_at(batch.len() / 2);
                 self.publish(earlier).and_then(|()| self.publish(later))
@@ -137,14 +146,11 @@ impl<'a> Publisher<'a> {
             Err(ClientError::Inconsistent { key, head, .. }) => {
                 Err(Usage::error(format!("{prefix}the expectation does not hold: {key} is at version {head}")))
             }
-            Err(ClientError::Refused { reason: Refusal::UnknownCause | Refusal::CauseOfOtherCorrelation, .. })
-                if line.exported_at.is_some()
-                    && event.causation.as_ref().is_some_and(dacapo_core::EventId::is_reserved) =>
-            {
-                let sentence = "the event is published without its cause, which the other bus has written for itself";
-                self.warnings.warn(line.number, "causes that are left out", sentence);
-                self.publish(&[(line, &NewEvent { causation: None, ..event.clone() })])
-            }
+            // The id has other content if an earlier run has published the line before its cause came.
+            Err(ClientError::Refused {
+                reason: Refusal::UnknownCause | Refusal::CauseOfOtherCorrelation | Refusal::IdHasOtherContent,
+                ..
+            }) if event.causation.is_some() => self.publish(&[(line, &causes::with_outside_cause(event)?)]),
             Err(ClientError::Refused { message, .. }) => {
                 Err(Usage::error(format!("{prefix}the bus refuses the event: {message}")))
             }

@@ -7,6 +7,7 @@ mod old;
 mod recipes;
 mod redis;
 mod releases;
+mod routes;
 
 use std::{fs, path::Path, thread, time::Duration};
 

@@ -1,6 +1,7 @@
 //! `dacapo publish`, against a real bus.
 
 mod exports;
+mod history;
 mod recipes;
 
 use std::fs;

@@ -83,8 +83,8 @@ pub fn declared_json(
 
 fn span_of(log: &mut Log, filter: &Filter) -> Result<Span, LogError> {
     let filter = log.ready(filter)?;
-    let (times, (after, before)) = (filter.query(None)?, filter.between());
-    Ok(Span { from: times.from, until: times.until, after, before: Some(before) })
+    let ((from, until), (after, before)) = (filter.times(), filter.between());
+    Ok(Span { from, until, after, before: Some(before) })
 }
 
 pub(crate) fn svg(flow: &Flow, part: Part) -> String {

@@ -33,8 +33,8 @@ impl What {
             Self::Status(statuses) => statuses.iter().any(|status| outcomes.statuses.contains(status)),
             Self::After(Bound::Position(position)) => event.position > *position,
             Self::Before(Bound::Position(position)) => event.position < *position,
-            Self::After(Bound::Time(time)) => event.time >= *time,
-            Self::Before(Bound::Time(time)) => event.time < *time,
+            Self::After(Bound::Time(time)) => event.happened() >= *time,
+            Self::Before(Bound::Time(time)) => event.happened() < *time,
             // These bounds are resolved before any event is matched.
             Self::After(Bound::Since(_)) | Self::Before(Bound::Since(_)) => false,
             Self::Payload { path, comparison, value } => {

@@ -1,6 +1,6 @@
 //! Turns the part of a filter that a store's indexes can answer into a query.
 
-use dacapo_core::{CorrelationId, EventId, EventType, Key, NameError, Position, Source, glob, store::Query};
+use dacapo_core::{CorrelationId, EventId, EventType, Key, NameError, Position, Source, WallTime, glob, store::Query};
 
 use super::{Bound, Field, Filter, NoFilter, Term, What};
 
@@ -8,7 +8,8 @@ impl Filter {
     /// Returns a query that finds all matching events, and possibly more. Patterns of types are expanded with `known`, the
     /// types that the log has, if those are known.
     pub fn query(&self, known: Option<&[EventType]>) -> Result<Query, NoFilter> {
-        let mut query = Query::default();
+        // A store knows only when it accepted an event. An imported one happened earlier, so only the lower bound holds there.
+        let mut query = Query { from: self.times().0, ..Query::default() };
         for Term { what, .. } in self.terms.iter().filter(|term| !term.negated) {
             match what {
                 What::Field(field, values) if values.iter().all(|value| !value.contains('*')) => {
@@ -22,14 +23,23 @@ impl Filter {
                         add_values(&mut query, Field::Type, patterns)?;
                     }
                 }
-                What::After(Bound::Time(time)) => query.from = query.from.max(Some(*time)),
-                What::Before(Bound::Time(time)) => {
-                    query.until = Some(query.until.map_or(*time, |until| until.min(*time)));
-                }
                 _ => {}
             }
         }
         Ok(query)
+    }
+
+    /// Returns from when and until when matching events happened, as far as the filter states that.
+    pub(crate) fn times(&self) -> (Option<WallTime>, Option<WallTime>) {
+        let (mut from, mut until) = (None, None::<WallTime>);
+        for term in &self.terms {
+            match (&term.what, term.negated) {
+                (What::After(Bound::Time(time)), false) => from = from.max(Some(*time)),
+                (What::Before(Bound::Time(time)), false) => until = Some(until.map_or(*time, |it| it.min(*time))),
+                _ => {}
+            }
+        }
+        (from, until)
     }
 
     /// Returns the exclusive bounds on the positions of matching events, as far as the filter states them.

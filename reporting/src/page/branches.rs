@@ -8,7 +8,6 @@ use dacapo_picture::{
     rails::{self, EventRows, Order, Row, Shape, Tone},
     words::{count, grouped},
 };
-use dacapo_service::invariants::happened;
 use maud::{Html, html};
 
 use super::rails::{Annotator, folded_label};
@@ -63,7 +62,7 @@ impl Tree<'_> {
         let (nodes, selected) = (self.graph.nodes(), selected_position(self.ask));
         let events: Vec<Arc<Event>> = nodes.iter().map(|node| Arc::clone(&node.event)).collect();
         let causes: Vec<Option<usize>> = nodes.iter().map(|node| self.graph.cause(node.index)).collect();
-        let event_rows = EventRows::new(&events, &causes, self.annotator.context.declared, &happened);
+        let event_rows = EventRows::new(&events, &causes, self.annotator.context.declared, &Event::happened);
         let marks: Vec<Mark> = nodes.iter().map(|node| self.mark(node, causes[node.index], selected)).collect();
         // An event's line can be followed by rows for what it awaits, so lines and rows have different indices.
         let (mut rows, mut row_of_line) = (Vec::<Row>::new(), Vec::new());

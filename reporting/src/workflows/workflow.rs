@@ -11,7 +11,6 @@ use dacapo_core::{
     unordered::Unordered,
     workflow::{Steps, Variant},
 };
-use dacapo_service::invariants::happened;
 
 use crate::progress::{Obstacle, Obstacles, Progress, called};
 
@@ -77,12 +76,12 @@ impl Workflow {
 
     /// How long after its first event this one happened.
     pub(crate) fn offset_us(&self, event: &Event) -> u64 {
-        happened(event).0.saturating_sub(happened(self.first()).0)
+        event.happened().0.saturating_sub(self.first().happened().0)
     }
 
     /// Returns the time since which the workflow has been in its current state.
     pub(crate) fn since(&self) -> WallTime {
-        self.obstacle.as_ref().map_or(happened(self.last()), |obstacle| obstacle.event.time)
+        self.obstacle.as_ref().map_or(self.last().happened(), |obstacle| obstacle.event.time)
     }
 
     pub(crate) fn progress(&self) -> Progress {

@@ -7,12 +7,16 @@ import secrets
 import time
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
+from datetime import UTC, datetime, timedelta
 from typing import Any, NamedTuple, Self, TypeVar, cast
 
 from .data import plain, typed, with_stand_ins
 
 Frame = dict[str, Any]
 T = TypeVar("T")
+
+# A day in UTC, or a time with its zone.
+_OWN_TIME = re.compile(r"(19|[2-9]\d)\d\d-\d\d-\d\d([T ]\d\d:\d\d(:\d\d(\.\d+)?)?(Z|[+-]\d\d:\d\d))?", re.IGNORECASE)
 
 NAME_BYTES_MAX = 256
 NAME_RULE = f"use 1 to {NAME_BYTES_MAX} bytes without control characters"
@@ -90,6 +94,12 @@ class Event:
         fields = (*_required_of_frame(frame), frame.get("data"), frame.get("causation"), frame.get("attributes", {}))
         return cls(*fields)
 
+    @property
+    def happened(self) -> int:
+        """Like `time`, but by the event's own time if it was imported with one. It is never after `time`, nor before 1970."""
+        own = _own_time(self.attributes.get("time", ""))
+        return self.time if own is None else max(0, min(own, self.time))
+
     def data_as(self, kind: "builtins.type[T]") -> T:
         """Its data as a dataclass, a pydantic model or another type. Raises `ValueError` if it does not fit.
 
@@ -102,6 +112,19 @@ class Event:
         """Each fold needs such a copy, and `dataclasses.replace` is slow."""
         fields = (*_required_of_event(self), data, self.causation, self.attributes)
         return Event(*fields)
+
+
+def _own_time(text: str) -> int | None:
+    """Reads the attribute `time`, which may be any text."""
+    if text.isascii() and text.isdigit():
+        return int(text)
+    if not _OWN_TIME.fullmatch(text):
+        return None
+    try:
+        parsed = datetime.fromisoformat(text.upper())
+    except ValueError:
+        return None
+    return (parsed.replace(tzinfo=parsed.tzinfo or UTC) - datetime.fromtimestamp(0, UTC)) // timedelta(microseconds=1)
 
 
 class Mark(NamedTuple):

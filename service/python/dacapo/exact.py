@@ -39,6 +39,11 @@ def dumps(value: object, *, ensure_ascii: bool = True) -> str:
         raise
 
 
+def for_wire(value: object) -> bytes:
+    """As the bus gets it and counts it: in UTF-8, with an escape only for half a character, which the bus then refuses."""
+    return dumps(value, ensure_ascii=False).encode(errors="backslashreplace")
+
+
 @functools.cache
 def _encoder(ensure_ascii: bool) -> json.JSONEncoder:
     return json.JSONEncoder(allow_nan=False, ensure_ascii=ensure_ascii, separators=(",", ":"))

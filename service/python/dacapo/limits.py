@@ -14,6 +14,9 @@ from .wire import MESSAGE_BYTES_MAX
 DATA_BYTES_MAX = 1 << 20
 DATA_DEPTH_MAX = 100
 ATTRIBUTE_BYTES_MAX = 64 << 10
+# These attributes do not count towards that limit, and have one of their own.
+UNCOUNTED = ("datacontenttype", "time", "traceparent")
+UNCOUNTED_BYTES_MAX = 1024
 # Of events, and of guards.
 BATCH_MAX = 1024
 TYPES_PER_KEY_MAX = 64
@@ -46,7 +49,7 @@ def check_name(name: object) -> None:
 def check_batch(events: Sequence[Frame], guards: int) -> None:
     if max(len(events), guards) > BATCH_MAX:
         raise Refused("batch_too_large", f"a step has {len(events)} events and {guards} guards, the limit of each is {BATCH_MAX}; split it")
-    if len(exact.dumps(events)) > MESSAGE_BYTES_MAX:
+    if len(exact.for_wire(events)) > MESSAGE_BYTES_MAX:
         raise Refused("too_large", "a message has more than 4 MiB; send fewer or smaller events at once")
 
 
@@ -71,8 +74,7 @@ def check_events(events: Sequence[Frame], log: Sequence[Event], personal: Sequen
 
 
 def check_data(type: str, data: Any) -> None:
-    # This client sends all that is not ASCII in escapes.
-    if (size := len(exact.dumps(data))) > DATA_BYTES_MAX:
+    if (size := len(exact.for_wire(data))) > DATA_BYTES_MAX:
         raise Refused("data_too_large", f"the data of {type} has {size} bytes, the limit is {DATA_BYTES_MAX}; store it elsewhere")
     if depth_of(data) > DATA_DEPTH_MAX:
         raise Refused("data_too_deep", f"the data of {type} has more than {DATA_DEPTH_MAX} levels; flatten it")
@@ -86,7 +88,9 @@ def _check_attributes(attributes: Frame) -> None:
     for name, text in attributes.items():
         if not _ATTRIBUTE.fullmatch(name) or not isinstance(text, str) or re.search(r"[\x00-\x1f\x7f-\x9f]", text):
             raise Refused("malformed", f"{name!r} cannot be an attribute, or has no plain text; put it into the data")
-    if sum(len(f"{name}{text}".encode()) for name, text in attributes.items()) > ATTRIBUTE_BYTES_MAX:
+        if name in UNCOUNTED and len(text.encode()) > UNCOUNTED_BYTES_MAX:
+            raise Refused("malformed", f"the attribute {name} has more than {UNCOUNTED_BYTES_MAX} bytes; shorten it")
+    if sum(len(f"{name}{text}".encode()) for name, text in attributes.items() if name not in UNCOUNTED) > ATTRIBUTE_BYTES_MAX:
         raise Refused("malformed", f"the attributes of an event have more than {ATTRIBUTE_BYTES_MAX} bytes; put some into the data")
 
 

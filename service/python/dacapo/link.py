@@ -112,11 +112,11 @@ class Link:
 
     def send(self, frame: Frame, *, is_well_formed: bool = False) -> None:
         """Sends a frame if there is a connection. One that is known to be well-formed may share its message with others."""
-        text = exact.dumps(frame)
-        if len(text) > MESSAGE_BYTES_MAX:
+        encoded = exact.for_wire(frame)
+        if len(encoded) > MESSAGE_BYTES_MAX:
             raise Refused("too_large", "a message has more than 4 MiB; send fewer or smaller events at once")
         if self.wire:
-            self.wire.send(text, is_well_formed)
+            self.wire.send(encoded.decode(), is_well_formed)
 
     def request(self, frame: Frame, *, is_well_formed: bool = False) -> tuple[int, Answers]:
         """Sends a request over the present connection. Returns its number, which is to be forgotten in the end, and its answers."""

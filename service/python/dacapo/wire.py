@@ -81,7 +81,7 @@ class Outbox:
         shared, size = [], 0
         while self._frames:
             text, is_well_formed = self._frames[0]
-            size += len(text)
+            size += len(text) if text.isascii() else len(text.encode())
             if not is_well_formed or size > SHARED_BYTES_MAX:
                 break
             shared.append(text)

@@ -460,3 +460,13 @@ class Calls(unittest.IsolatedAsyncioTestCase):
         for words, names in {"cannot carry": {"key_header": "Host"}, "no name": {"response_headers": ["a b"]}, "fewer": {"response_headers": ["a"] * 9}}.items():
             with self.assertRaisesRegex(ValueError, words):
                 Service("shop", int).outside("mail", "http://mail", **names)
+
+
+class Imports(unittest.TestCase):
+    def test_an_event_happened_at_its_own_time_between_1970_and_its_acceptance(self) -> None:
+        accepted, march = 1_800_000_000_000_000, 1_614_556_800_000_000
+        event = Event(1, "e", "T", "k", 1, "e", accepted, "shop")
+        times = {"2021-03-01": march, "2021-03-01T01:00:00.1234567+01:00": march + 123_456, str(march): march, "1961-08-04T19:24:00Z": 0}
+        for text, happened in (times | dict.fromkeys(("2099-01-01", "0001-01-01T00:00:00Z", "2021-03-01T12:00", "soon"), accepted)).items():
+            self.assertEqual(replace(event, attributes={"time": text}).happened, happened, text)
+        self.assertEqual(event.happened, accepted)

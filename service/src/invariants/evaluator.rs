@@ -20,7 +20,7 @@ use std::{
 };
 
 use dacapo_core::{
-    Event, EventId, EventType, Position, WallTime, calendar,
+    Event, EventId, EventType, Position, WallTime,
     personal::{FORGOTTEN, STAND_IN},
 };
 use serde_json::Value;
@@ -35,13 +35,6 @@ use super::{
 
 /// Appended to the reason why a key is not judged, if the key stands for an unknown id.
 const UNKNOWN_ID: &str = "; so `by` names no id, and one that misses this event may be accused wrongly";
-
-/// When an event happened: its attribute `time`, which imports and CloudEvents have, or else when the bus accepted it.
-/// No event happens later than that, whatever its publisher's clock says.
-#[doc(hidden)]
-pub fn happened(event: &Event) -> WallTime {
-    event.attributes.get("time").and_then(calendar::parse).map_or(event.time, |own| own.time.min(event.time))
-}
 
 /// Stores the entries and the open calls. A declaration is identified by its index in the list.
 #[doc(hidden)]

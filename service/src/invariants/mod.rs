@@ -55,7 +55,7 @@ pub use self::{
     cases::{Case, Cases, Path, SimulatedPath},
     declaration::Declaration,
     entry::{Cause, Entry, NotJudged, Unsatisfied},
-    evaluator::{Evaluator, InMemory, Memory, Notice, happened},
+    evaluator::{Evaluator, InMemory, Memory, Notice},
     outline::Outline,
     parts::{FoldState, Parts},
     reading::{Fields, Reading, SharedVariable},

@@ -66,7 +66,7 @@ impl<'a> Observed<'a> {
     pub(crate) fn new(event: &'a Event) -> Self {
         Self {
             call: None,
-            happened: super::happened(event),
+            happened: event.happened(),
             position: event.position,
             id: event.id.clone(),
             event_type: event.event_type.clone(),

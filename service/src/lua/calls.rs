@@ -245,6 +245,13 @@ impl LuaService {
                 if self.is_old { path_of(request.route, &request.parameters) } else { request.route.to_owned() };
             (request.method.as_str(), route, arguments, value::to_lua(lua, &data)?).into_lua_multi(lua)
         });
+        // An invalid key is the client's mistake if the request has supplied it, and the script's otherwise.
+        if let (Err(CallError::Failed(sentence)), Some(key)) = (&outcome.result, &outcome.run.invalid_key)
+            && sentence.contains(&key.why)
+            && (key.is_made_of(&data) || request.parameters.values().any(|value| key.has_part(value)))
+        {
+            return Ok((Response::error(400, &format!("invalid id: {}", key.why)), Run::idle()));
+        }
         let mut returned = outcome.result.map_err(to_interrupt)?;
         let status = returned.pop_front().unwrap_or(LuaValue::Nil);
         let body = returned.pop_front().unwrap_or(LuaValue::Nil);
@@ -321,12 +328,13 @@ pub(super) fn event_json(event: &Event) -> Value {
 }
 
 /// The fields of an event's table, with its data parsed.
-pub(super) fn fields_of<'a>(event: &'a Event, data: &'a Value, time: WallTime) -> [(&'static str, ValueRef<'a>); 10] {
+pub(super) fn fields_of<'a>(event: &'a Event, data: &'a Value, time: WallTime) -> [(&'static str, ValueRef<'a>); 11] {
     let causation = event.causation.as_ref();
     [
         ("causation", causation.map_or(ValueRef::Json(&Value::Null), |id| ValueRef::Text(id.as_str()))),
         ("correlation", ValueRef::Text(event.correlation.as_str())),
         ("data", ValueRef::Json(data)),
+        ("happened", ValueRef::Integer((event.happened().0 / 1_000) as i64)),
         ("id", ValueRef::Text(event.id.as_str())),
         ("key", ValueRef::Text(event.key.as_str())),
         ("position", ValueRef::Integer(event.position.0 as i64)),
@@ -342,15 +350,22 @@ fn event_arguments(lua: &Lua, event: &Event, status: Option<&'static str>) -> ml
     let (event_type, key) = (event.event_type.as_str(), event.key.as_str());
     let data = value::to_lua(lua, &data)?;
     // A script of the old platform gets the correlation as a number, and seconds instead of milliseconds.
-    let (correlation, timestamp) = if is_old(lua) {
-        (lua.pack(event.correlation.number())?, event.time.0 / 1_000_000)
+    let (correlation, unit_us) = if is_old(lua) {
+        (lua.pack(event.correlation.number())?, 1_000_000)
     } else {
-        (lua.pack(event.correlation.as_str())?, event.time.0 / 1_000)
+        (lua.pack(event.correlation.as_str())?, 1_000)
     };
+    let [timestamp, happened] = [event.time, event.happened()].map(|time| (time.0 / unit_us) as i64);
     match status {
         Some(status) => (status, event_type, key, correlation, data).into_lua_multi(lua),
-        None => (event_type, key, correlation, data, timestamp as i64).into_lua_multi(lua),
+        None => (event_type, key, correlation, data, timestamp, happened).into_lua_multi(lua),
     }
+}
+
+/// The arguments of a form: the stored data, when the bus accepted the event, and when it happened.
+pub(super) fn form_arguments(lua: &Lua, data: LuaValue, event: &Event) -> mlua::Result<MultiValue> {
+    let [timestamp, happened] = [event.time, event.happened()].map(|time| (time.0 / 1_000) as i64);
+    (data, timestamp, happened).into_lua_multi(lua)
 }
 
 pub(super) fn to_interrupt(error: CallError) -> Interrupt {

@@ -5,13 +5,13 @@
 use std::sync::Arc;
 
 use dacapo_core::{Data, Event, digest::digest_of};
-use mlua::{IntoLuaMulti as _, Value as LuaValue};
+use mlua::Value as LuaValue;
 use serde::Deserialize as _;
 use serde_json::{Value, json};
 
 use super::{
     LuaService, LuaState,
-    calls::to_interrupt,
+    calls::{form_arguments, to_interrupt},
     gathered::hidden,
     reads::Cause,
     run::{CallKind, Run},
@@ -48,7 +48,7 @@ impl LuaService {
         let read_error =
             || Interrupt::Failed(format!("the form at {} reads state, but may depend on its event alone", form.line));
         let called = self.vm.invoke(run, &mut |_| Err(read_error()), &form.function, |lua| {
-            (value::to_lua(lua, &stored)?, (event.time.0 / 1_000) as i64).into_lua_multi(lua)
+            form_arguments(lua, value::to_lua(lua, &stored)?, event)
         });
         let mut returned = called.result.map_err(|error| to_interrupt(error).to_string())?;
         let formed = match (returned.pop_front().unwrap_or(LuaValue::Nil), returned.pop_front()) {

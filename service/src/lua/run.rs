@@ -49,6 +49,29 @@ pub(super) enum Stop {
     Later(String),
 }
 
+/// A text that cannot be a key, and the reason.
+#[derive(Debug)]
+pub(super) struct InvalidKey {
+    pub(super) text: String,
+    pub(super) why: String,
+}
+
+impl InvalidKey {
+    /// Whether the text contains a string of this JSON value.
+    pub(super) fn is_made_of(&self, value: &Value) -> bool {
+        match value {
+            Value::String(part) => self.has_part(part),
+            Value::Array(items) => items.iter().any(|item| self.is_made_of(item)),
+            Value::Object(fields) => fields.values().any(|field| self.is_made_of(field)),
+            _ => false,
+        }
+    }
+
+    pub(super) fn has_part(&self, part: &str) -> bool {
+        if part.is_empty() { self.text.is_empty() } else { self.text.contains(part) }
+    }
+}
+
 /// A value that was written (`None` if it was deleted), and the line that did so.
 #[derive(Debug, Clone, PartialEq)]
 pub(super) struct ValueWrite {
@@ -103,6 +126,8 @@ pub(super) struct Run {
     pub(super) last_read: Option<Arc<Value>>,
     pub(super) long_numbers: LongNumbers,
     pub(super) stop: Option<Stop>,
+    /// The last text that the script gave as a key, and that cannot be one.
+    pub(super) invalid_key: Option<InvalidKey>,
     pub(super) instructions: u64,
     /// The time of the monotonic clock, in microseconds, by which the call must have ended.
     pub(super) deadline_us: Option<u64>,
@@ -135,6 +160,7 @@ impl Run {
             last_read: None,
             long_numbers: LongNumbers::default(),
             stop: None,
+            invalid_key: None,
             instructions: 0,
             deadline_us: None,
             earlier_integers: Vec::new(),

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, marker::PhantomData};
 
-use dacapo_core::{Data, Event, EventId, EventType, NewEvent, personal::FORGOTTEN};
+use dacapo_core::{Data, Event, EventId, EventType, NewEvent, WallTime, personal::FORGOTTEN};
 use serde::{Serialize, de::DeserializeOwned};
 
 use super::{Id, Variant, flaw::Flaw, forgotten, probe};
@@ -80,11 +80,16 @@ pub struct OldForm<'a, V> {
 impl<V: Events> OldForm<'_, V> {
     /// The data as a `T`, if the event has this variant's type or an alias of it, and its data fits.
     pub fn data<T: DeserializeOwned>(&self, variant: Variant<V>) -> Option<T> {
-        let Content { event_type, data, forgotten } = self.content;
+        let Content { event_type, data, forgotten, .. } = self.content;
         if !variant.types().contains(event_type) {
             return None;
         }
         data.to().ok().or_else(|| forgotten::read(data, forgotten?, Flaw::read))
+    }
+
+    /// When the event [happened](Event::happened). For an imported event, that is before the bus accepted it.
+    pub fn happened(&self) -> WallTime {
+        self.content.stored.map_or_default(Event::happened)
     }
 }
 
@@ -95,11 +100,18 @@ pub(super) struct Content<'a> {
     pub(super) data: &'a Data,
     /// The fields that hold placeholders, with commas between them.
     pub(super) forgotten: Option<&'a str>,
+    /// The whole event, unless this is a sample or is yet to be written.
+    pub(super) stored: Option<&'a Event>,
 }
 
 impl<'a> Content<'a> {
     pub(super) fn of(stored: &'a Event) -> Self {
-        Self { event_type: &stored.event_type, data: &stored.data, forgotten: stored.attributes.get(FORGOTTEN) }
+        Self {
+            event_type: &stored.event_type,
+            data: &stored.data,
+            forgotten: stored.attributes.get(FORGOTTEN),
+            stored: Some(stored),
+        }
     }
 
     /// Returns the variant's name as JSON, and the whole variant as serde writes it: `{"Name":data}`.

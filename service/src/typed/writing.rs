@@ -56,7 +56,7 @@ impl Schema {
         encoded: Result<(EventType, Data), String>,
     ) -> Result<(EventType, Data), Stop> {
         let (event_type, data) = encoded?;
-        let content = Content { event_type: &event_type, data: &data, forgotten: None };
+        let content = Content { event_type: &event_type, data: &data, forgotten: None, stored: None };
         if let Some(why) = self.read_error(own, key, content) {
             let why = format!("it could not be read back: {why}; check the value, and serde's attributes of its field");
             let is_unreadable_for_service =
@@ -110,7 +110,11 @@ impl Schema {
         }
         let unreadable_without = |fields: &[&str]| {
             let data = forgotten::with_placeholders(content.data, fields);
-            self.read_error(own, key, Content { event_type, data: &data, forgotten: Some(&fields.join(",")) })
+            self.read_error(
+                own,
+                key,
+                Content { event_type, data: &data, forgotten: Some(&fields.join(",")), stored: None },
+            )
         };
         if unreadable_without(&fields).is_none() {
             return Ok(());
@@ -148,5 +152,5 @@ impl Schema {
 fn is_upgraded_once_forgotten(reader: AnyEnum, Rule { event_type, fields, .. }: &Rule) -> bool {
     let Some(sample) = (reader.sample)(event_type) else { return false };
     let data = forgotten::with_placeholders(&sample, &fields.iter().map(String::as_str).collect::<Vec<_>>());
-    matches!((reader.check)(Content { event_type, data: &data, forgotten: None }), Ok(Some(_)))
+    matches!((reader.check)(Content { event_type, data: &data, forgotten: None, stored: None }), Ok(Some(_)))
 }

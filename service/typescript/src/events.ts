@@ -38,6 +38,17 @@ export interface Event<Type extends string = string, Data = unknown> {
   readonly attributes?: Readonly<Record<string, string>>;
 }
 
+/** A day in UTC, or a time with its zone. The group has the digits between milliseconds and microseconds. */
+const OWN_TIME = /^(?:19|[2-9]\d)\d\d-\d\d-\d\d(?:[T ]\d\d:\d\d(?::\d\d(?:\.\d{1,3}(\d{0,3})\d*)?)?(?:Z|[+-]\d\d:\d\d))?$/i;
+
+/** Like `event.time`, but by the event's own time if it was imported with one. It is never after `time`, nor before 1970. */
+export function happened({ time, attributes }: Pick<Event, "time" | "attributes">): number {
+  const text = attributes?.time ?? "";
+  const written = OWN_TIME.exec(text);
+  const own = written ? Date.parse(text) * 1000 + Number((written[1] ?? "").padEnd(3, "0")) : Number(/^\d+$/.exec(text)?.[0]);
+  return Number.isNaN(own) ? time : Math.max(0, Math.min(own, time));
+}
+
 /** One of these types, with the data that `Events` declares for it. Nothing checks that at run time. */
 export type EventOf<Events, Types extends keyof Events = keyof Events> = { [T in Types]: Event<T & string, Events[T]> }[Types];
 export type NewEventOf<Events> = { [T in keyof Events]: NewEvent<T & string, Events[T]> }[keyof Events];

@@ -6,7 +6,7 @@ export type { Change } from "./changes.js";
 export type { DecideOptions, Decided } from "./decided.js";
 export type { Tick } from "./definition.js";
 export { Behind, BusError, Declined, Inconsistent, LogReplaced, Refused, Unanswered, Unreadable } from "./errors.js";
-export type { AnyEvents, Event, EventOf, History, NewEvent, NewEventOf, Receipt } from "./events.js";
+export { type AnyEvents, type Event, type EventOf, type History, type NewEvent, type NewEventOf, type Receipt, happened } from "./events.js";
 export { Decimal, type Numbers } from "./exact.js";
 export { type Emitted, Fixture } from "./fixture.js";
 export type { Health } from "./health.js";

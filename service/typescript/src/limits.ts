@@ -10,6 +10,9 @@ import { CANCELLED, SET, type SetTimer } from "./schedule.js";
 const DATA_BYTES_MAX = 1 << 20;
 export const DATA_DEPTH_MAX = 100;
 const ATTRIBUTE_BYTES_MAX = 64 << 10;
+/** These attributes do not count towards that limit, and have one of their own. */
+const UNCOUNTED = new Set(["datacontenttype", "time", "traceparent"]);
+const UNCOUNTED_BYTES_MAX = 1024;
 // Of events, and of guards.
 const BATCH_MAX = 1024;
 const TYPES_PER_KEY_MAX = 64;
@@ -88,8 +91,12 @@ function checkAttributes(attributes: Record<string, string>): void {
     if (!ATTRIBUTE.test(name) || typeof text !== "string" || /\p{Cc}/u.test(text)) {
       throw new Refused("malformed", `"${name}" cannot be an attribute, or has no plain text; put it into the data`);
     }
+    if (UNCOUNTED.has(name) && Buffer.byteLength(text) > UNCOUNTED_BYTES_MAX) {
+      throw new Refused("malformed", `the attribute ${name} has more than ${UNCOUNTED_BYTES_MAX} bytes; shorten it`);
+    }
   }
-  if (Buffer.byteLength(Object.entries(attributes).flat().join("")) > ATTRIBUTE_BYTES_MAX) {
+  const counted = Object.entries(attributes).filter(([name]) => !UNCOUNTED.has(name));
+  if (Buffer.byteLength(counted.flat().join("")) > ATTRIBUTE_BYTES_MAX) {
     throw new Refused("malformed", `the attributes of an event have more than ${ATTRIBUTE_BYTES_MAX} bytes; put some into the data`);
   }
 }

@@ -9,7 +9,7 @@ import { copyOf } from "../src/copies.js";
 import { stringify } from "../src/exact.js";
 import { canonical } from "../src/fold-report.js";
 import { digest } from "../src/ids.js";
-import { type Call, type Change, Decimal, type Due, Fixture, type Numbers, type Outcome, Service, type Step } from "../src/index.js";
+import { type Call, type Change, Decimal, type Due, Fixture, type Numbers, type Outcome, Service, type Step, happened } from "../src/index.js";
 import { marked } from "../src/large-numbers.js";
 import { ReadWindow } from "../src/read-window.js";
 import { RecentlyUsed } from "../src/recently-used.js";
@@ -317,4 +317,12 @@ await test("names of headers that cannot be used are refused", () => {
   assert.throws(naming({ keyHeader: "Host" }), /cannot carry/);
   assert.throws(naming({ responseHeaders: ["a b"] }), /no name/);
   assert.throws(naming({ responseHeaders: Array<string>(9).fill("a") }), /fewer/);
+});
+
+await test("an event happened at its own time, between 1970 and its acceptance", () => {
+  const [accepted, march] = [1_800_000_000_000_000, 1_614_556_800_000_000];
+  const of = (time: string) => happened({ time: accepted, attributes: { time } });
+  assert.deepEqual(["2021-03-01", "2021-03-01T01:00:00.1234567+01:00", String(march), "1961-08-04T19:24:00Z"].map(of), [march, march + 123_456, march, 0]);
+  for (const text of ["2099-01-01", "0001-01-01T00:00:00Z", "2021-03-01T12:00", "soon"]) assert.equal(of(text), accepted, text);
+  assert.equal(happened({ time: accepted }), accepted);
 });

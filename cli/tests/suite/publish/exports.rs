@@ -120,10 +120,6 @@ fn an_event_of_the_other_bus_is_counted_and_its_effect_is_published() {
     let to = Log::new("effect");
     let lines = r#"{"v":1,"kind":"event","position":1,"version":1,"id":"$p","type":"$Parked","key":"$service/s"}
 {"v":1,"kind":"event","position":2,"version":1,"id":"a","type":"Alarmed","key":"k","causation":"$p","correlation":"c"}"#;
-    assert_says(
-        &to.import(lines),
-        0,
-        &["1 new event", "left out 1 line", "line 2: the event is published without its cause"],
-    );
+    assert_says(&to.import(lines), 0, &["1 new event", "left out 1 line", "line 2: its cause $"]);
     assert_says(&to.import(lines), 0, &["1 in the log already"]);
 }

@@ -1,5 +1,5 @@
 //! The commands of `docs/guides/publish.md`. `rows.jsonl` is what psql has printed, `topic.jsonl` what kcat has, and `pages.json` is
-//! written from the documentation of `KurrentDB`.
+//! written from the documentation of `KurrentDB`, with the links and system events that `$all` and a category have.
 
 use std::{fs, process::Command};
 
@@ -30,6 +30,7 @@ fn exports_of_other_systems_keep_their_order_their_data_and_their_times() {
         let samples = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/suite/publish");
         let lines = Command::new("sh").args(["-c", &block(system)[0]]).current_dir(samples).output().expect("starts");
         assert!(code(&lines) == 0 && lines.stderr.is_empty(), "{lines:?}");
+        assert!(system != "kurrentdb" || stdout(&lines).lines().count() == 3, "{lines:?}");
         let scratch = Scratch::new(&format!("publish-{system}"));
         let bus = bus(scratch.path());
         assert_is_quiet(&publish_lines(&scratch, &bus, &stdout(&lines)));
@@ -49,9 +50,11 @@ fn a_binary_payload_is_kept_or_stops_the_import() {
     let scratch = Scratch::new("publish-binary");
     for (system, file, before, after) in [
         ("kcat", "topic.jsonl", r#"{"payload":"#, "}\n"),
-        ("kurrentdb", "pages.json", r#"{"entries":[{"data":"#, "}]}\n"),
+        ("kurrentdb", "pages.json", r#"{"entries":[{"eventType":"T","streamId":"s","eventId":"ID","data":"#, "}]}\n"),
     ] {
-        let mut export = kept.map(|payload| format!("{before}{}{after}", json!(payload))).concat().into_bytes();
+        let entry =
+            |(number, payload)| format!("{}{}{after}", before.replace("ID", &format!("e{number}")), json!(payload));
+        let mut export = kept.iter().enumerate().map(entry).collect::<String>().into_bytes();
         for payload in [b"\"a\x96b\"", b"\"end\""] {
             export.extend([before.as_bytes(), payload, after.as_bytes()].concat());
         }

@@ -22,6 +22,8 @@ pub struct StateAt<State> {
     pub position: Position,
     /// The time of the event at that position. `None` before the first event.
     pub time: Option<WallTime>,
+    /// When that event [happened](Event::happened).
+    pub happened: Option<WallTime>,
     /// What it held.
     pub state: State,
 }
@@ -56,7 +58,7 @@ pub(super) fn fold<S: Service, T>(
     Question { key, moment, with_view }: Question<'_>,
     mut each: Option<&mut EachStep<'_, T>>,
 ) -> Result<StateAt<T>, PastError> {
-    let position = moment.position(log, Some(key))?;
+    let position = moment.position_for_state(log, key)?;
     let mut replay = Replay::new(Box::new(ErasedService(service)), log)?;
     replay.instance.states.get_or_create(key);
     let read_value = |replay: &Replay<'_>| {
@@ -91,7 +93,8 @@ pub(super) fn fold<S: Service, T>(
             }
         }
     }
-    let time = if position == Position::ZERO { None } else { Some(replay.event(position)?.time) };
+    let last = if position == Position::ZERO { None } else { Some(replay.event(position)?) };
+    let (time, happened) = last.map(|event| (event.time, event.happened())).unzip();
     let (service, code) = (replay.instance.name.clone(), replay.instance.service.code());
-    Ok(StateAt { service, code, key: key.clone(), version, position, time, state: read_value(&replay)? })
+    Ok(StateAt { service, code, key: key.clone(), version, position, time, happened, state: read_value(&replay)? })
 }

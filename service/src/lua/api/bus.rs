@@ -6,7 +6,7 @@ use std::{
     time::Duration,
 };
 
-use dacapo_core::{CorrelationId, EventType, Key, limits::DATA_BYTES_MAX};
+use dacapo_core::{CorrelationId, EventType, limits::DATA_BYTES_MAX};
 use mlua::{Lua, Table, Value as LuaValue};
 
 use super::{
@@ -216,7 +216,7 @@ pub(super) fn bus(lua: &Lua, host: &Host) -> mlua::Result<Table> {
     })?;
     let shared = host.shared.clone();
     method(lua, &bus, "bus:guard(key)", move |lua, arguments| {
-        let key = arguments.name(Key::new)?;
+        let key = arguments.key()?;
         let mut run = shared.lock();
         if !run.kind.may_send() {
             drop(run);
@@ -227,7 +227,7 @@ pub(super) fn bus(lua: &Lua, host: &Host) -> mlua::Result<Table> {
     })?;
     let query_host = host.clone();
     method(lua, &bus, "bus:query(key)", move |lua, arguments| {
-        let key = arguments.name(Key::new)?;
+        let key = arguments.key()?;
         if !query_host.shared.lock().kind.may_send() {
             return fail(lua, "the log can be read in listeners, routes and timers only");
         }
@@ -370,7 +370,7 @@ fn send(lua: &Lua, arguments: &mut Arguments<'_>, shared: &SharedRun, limits: &L
         );
     }
     let event_type = arguments.name(EventType::new)?;
-    let key = arguments.name(Key::new)?;
+    let key = arguments.writable_key()?;
     let is_implicit = arguments.boolean()?;
     let demand = if is_implicit { Demand::Nothing } else { Demand::Version };
     let correlation = match arguments.value() {
@@ -386,7 +386,7 @@ fn send(lua: &Lua, arguments: &mut Arguments<'_>, shared: &SharedRun, limits: &L
         },
         other => return arguments.type_error(if is_old(lua) { "an integer or nil" } else { "a text or nil" }, &other),
     };
-    if event_type.is_reserved() || key.is_reserved() {
+    if event_type.is_reserved() {
         return fail(
             lua,
             format!("{event_type} on {key} is reserved for the bus, since it begins with $; choose another name"),

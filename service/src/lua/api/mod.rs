@@ -28,7 +28,7 @@ use super::{
     decimal,
     limits::LuaLimits,
     registered::Registrations,
-    run::{Demand, SentEvent},
+    run::{Demand, InvalidKey, SentEvent},
     script::Script,
     value, vm,
     vm::SharedRun,
@@ -98,6 +98,13 @@ pub(super) fn line(lua: &Lua) -> String {
 
 fn fail<T>(lua: &Lua, message: impl std::fmt::Display) -> mlua::Result<T> {
     Err(Error::RuntimeError(format!("{}: {message}", line(lua))))
+}
+
+/// Fails because `text` cannot be a key, and notes that for the status of a route.
+fn fail_for_key<T>(lua: &Lua, function: &str, text: &str, why: impl std::fmt::Display) -> mlua::Result<T> {
+    let shared = lua.app_data_ref::<SharedRun>().expect("it is installed with the globals").clone();
+    shared.lock().invalid_key = Some(InvalidKey { text: text.to_owned(), why: why.to_string() });
+    fail(lua, format!("{function}: {why}"))
 }
 
 /// Sends the event that requests a call or a timer, or fails with the error in `request`.
@@ -189,6 +196,21 @@ impl<'a> Arguments<'a> {
     fn name<T, E: std::fmt::Display>(&mut self, new: impl FnOnce(String) -> Result<T, E>) -> mlua::Result<T> {
         let text = self.text()?;
         new(text).or_else(|error| fail(self.lua, format!("{}: {error}", self.usage)))
+    }
+
+    fn key(&mut self) -> mlua::Result<Key> {
+        let text = self.text()?;
+        Key::new(text.as_str()).or_else(|error| fail_for_key(self.lua, self.usage, &text, error))
+    }
+
+    /// A key that gets an event.
+    fn writable_key(&mut self) -> mlua::Result<Key> {
+        let key = self.key()?;
+        if key.is_reserved() {
+            let why = format!("the key {key} is reserved for the bus, since it begins with $; choose another");
+            return fail_for_key(self.lua, self.usage, key.as_str(), why);
+        }
+        Ok(key)
     }
 
     /// The call may keep the result, as a write or a send, so all that it keeps must fit into the limit of memory together.

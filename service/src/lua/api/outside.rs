@@ -6,7 +6,7 @@ use std::{
     time::Duration,
 };
 
-use dacapo_core::{EventType, Key, ServiceName};
+use dacapo_core::{EventType, ServiceName};
 use mlua::{Lua, Table, Value as LuaValue};
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
@@ -99,7 +99,7 @@ pub(super) fn install(lua: &Lua, bus: &Table, host: &Host) -> mlua::Result<()> {
         if !at.shared.lock().kind.may_send() {
             return fail(lua, "bus:call works in listeners, routes and timers only");
         }
-        let (outside, key, given) = (arguments.text()?, arguments.name(Key::new)?, arguments.json()?);
+        let (outside, key, given) = (arguments.text()?, arguments.writable_key()?, arguments.json()?);
         let Some((service, outsides)) = declared.lock().unwrap_or_else(PoisonError::into_inner).clone() else {
             return fail(lua, format!("this script has no outsides; write bus:outside({outside:?}) at its top"));
         };

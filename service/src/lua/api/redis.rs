@@ -6,7 +6,7 @@ use dacapo_core::{Key, glob, invocation};
 use mlua::{Function, Lua, Table, Value as LuaValue};
 use serde_json::Value;
 
-use super::{Host, fail, line, method};
+use super::{Host, fail, fail_for_key, line, method};
 use crate::lua::{
     caller::Caller,
     gathered::is_hidden,
@@ -154,7 +154,7 @@ fn write(lua: &Lua, host: &Host, key: String, value: Option<Arc<Value>>) -> mlua
         CallKind::Judging => return fail(lua, "a form or an invariant cannot change state"),
     }
     if let Err(error) = Key::new(key.clone()) {
-        return fail(lua, format!("redis: {error}"));
+        return fail_for_key(lua, "redis", &key, error);
     }
     let line = line(lua);
     host.shared.lock().writes.insert(key, ValueWrite { value, line });

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use dacapo_core::{EventType, Key, WallTime};
+use dacapo_core::{EventType, WallTime};
 use mlua::{Lua, Table};
 use serde::Deserialize;
 use serde_json::Value;
@@ -26,7 +26,7 @@ pub(super) fn install(lua: &Lua, bus: &Table, host: &Host) -> mlua::Result<()> {
         if !at.shared.lock().kind.may_send() {
             return fail(lua, "bus:schedule works in listeners, routes and timers only");
         }
-        let (event_type, key) = (arguments.name(EventType::new)?, arguments.name(Key::new)?);
+        let (event_type, key) = (arguments.name(EventType::new)?, arguments.writable_key()?);
         let data = arguments.data(&at.shared)?;
         let request = parse_due(arguments.json()?).and_then(|due| {
             let run = at.shared.lock();
@@ -40,7 +40,7 @@ pub(super) fn install(lua: &Lua, bus: &Table, host: &Host) -> mlua::Result<()> {
         if !at.shared.lock().kind.may_send() {
             return fail(lua, "bus:cancel works in listeners, routes and timers only");
         }
-        let key = arguments.name(Key::new)?;
+        let key = arguments.writable_key()?;
         let request = cancel_event(&key, &arguments.text()?);
         send_request(lua, &at, arguments.usage, key, request)
     })

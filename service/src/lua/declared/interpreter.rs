@@ -30,7 +30,7 @@ use crate::{
     },
     lua::{
         LuaLimits, LuaWorkload, Script,
-        calls::fields_of,
+        calls::{fields_of, form_arguments},
         judging,
         registered::Handler,
         stack::{self, ValueRef},
@@ -214,7 +214,7 @@ impl Interpreter {
         drop(call(vm, &vm.registered.forms[&event.event_type], event.time, |lua| {
             let whole = lua.create_table_from([("data", value::to_lua(lua, stored)?)])?;
             guard_forgotten(lua, partial, &LuaValue::Table(whole.clone()), event)?;
-            (whole.get::<LuaValue>("data")?, (event.time.0 / 1_000) as i64).into_lua_multi(lua)
+            form_arguments(lua, whole.get("data")?, event.event)
         }));
         end_call(partial, event, false);
     }
@@ -222,7 +222,7 @@ impl Interpreter {
     fn form(&self, event: &Observed<'_>, stored: &Value) -> Result<Value, Objection> {
         let (vm, time) = (&self.vm, event.time);
         let form = &vm.registered.forms[&event.event_type];
-        let arguments = |lua: &Lua| (value::to_lua(lua, stored)?, (time.0 / 1_000) as i64).into_lua_multi(lua);
+        let arguments = |lua: &Lua| form_arguments(lua, value::to_lua(lua, stored)?, event.event);
         let mut returned = call(vm, form, time, arguments).map_err(|it| Objection { is_mistake: true, ..it })?;
         match (returned.pop_front().unwrap_or(LuaValue::Nil), returned.pop_front()) {
             (LuaValue::Nil | LuaValue::Boolean(false), Some(LuaValue::String(why))) => {

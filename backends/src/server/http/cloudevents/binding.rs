@@ -38,5 +38,7 @@ pub fn extension(event: &Event, name: &str) -> Option<String> {
 
 /// Whether `logged` is an id that the CloudEvent with this source and id may have in a log.
 pub fn is_logged_as(source: &str, id: &str, logged: &str) -> bool {
-    id == logged || super::ids::derived(source, id).is_ok_and(|derived| derived.as_str() == logged)
+    let is_derived = |source: &str| super::ids::derived(source, id).is_ok_and(|derived| derived.as_str() == logged);
+    // A bus shows a source that is no URI percent-encoded.
+    id == logged || is_derived(source) || dacapo_core::uri::decoded(source).is_some_and(|source| is_derived(&source))
 }

@@ -4,10 +4,10 @@
 use std::collections::BTreeMap;
 
 use dacapo_core::{
-    attributes::{Attributes, BAGGAGE, TRACEPARENT, TRACESTATE},
-    calendar,
+    attributes::{Attributes, BAGGAGE, OUTSIDE_CAUSE, TRACEPARENT, TRACESTATE},
     event::{Data, Event, Expectation, NewEvent},
     names::{CorrelationId, EventId, NameError, Source, Version},
+    own_time,
 };
 
 use super::{
@@ -17,10 +17,6 @@ use super::{
     outgoing::{self, own},
     payload::Form,
 };
-use crate::server::http::wall_time;
-
-/// The attribute that names a cause which is not in this log.
-pub(super) const OUTSIDE: &str = "outsidecause";
 
 /// A received CloudEvent: its attributes as text, and its data as the log stores it.
 #[derive(Debug)]
@@ -64,6 +60,7 @@ impl CloudEvent {
             }
             None => return Err(CloudEventError::NoCloudEvent("specversion is missing; send 1.0".to_owned())),
         }
+        self.restore_originals();
         let (id, source, event_type) = (self.require("id")?, self.require("source")?, self.require("type")?);
         // These may not be empty, but some programs write an empty value for "absent".
         for name in ["datacontenttype", "dataschema", "time"] {
@@ -90,10 +87,8 @@ impl CloudEvent {
                 CloudEventError::Attribute(format!("expectedversion {version:?} is neither \"any\" nor a version"))
             })?)),
         };
-        if let Some(time) = self.texts.get("time")
-            && !is_time(time)
-        {
-            return Err(CloudEventError::NoCloudEvent(format!("time {time:?} is not a time of RFC 3339")));
+        if let Some(time) = self.texts.get_mut(own_time::ATTRIBUTE) {
+            *time = own_time::parse(time).map_err(CloudEventError::NoCloudEvent)?.text;
         }
         let correlation = self.take("correlationid");
         let cause = self.take("causationid");
@@ -122,6 +117,18 @@ impl CloudEvent {
         Ok(draft)
     }
 
+    /// Takes back the values that another Dacapo bus has replaced, since they were no URIs.
+    fn restore_originals(&mut self) {
+        if let Some(original) = self.take(own::SOURCE)
+            && self.texts.get("source") == Some(&outgoing::uri_reference(&original))
+        {
+            self.texts.insert("source".to_owned(), original);
+        }
+        if let Some(original) = self.take(own::SCHEMA) {
+            self.texts.entry("dataschema".to_owned()).or_insert(original);
+        }
+    }
+
     /// Removes the attributes that a Dacapo bus adds. An event that has passed through one has a `keyversion`, and a list
     /// of the attributes that the event itself had under those names. Those are kept, as are those of other senders.
     fn strip_bus_attributes(&mut self, extras: &mut Extras) {
@@ -139,10 +146,10 @@ impl CloudEvent {
             }
         }
         // A bus repeats in this attribute a `causationid` that is not in its log. Only that copy is dropped.
-        if let Some(text) = self.texts.remove(OUTSIDE)
+        if let Some(text) = self.texts.remove(OUTSIDE_CAUSE)
             && !(is_passed_on && self.texts.get("causationid") == Some(&text))
         {
-            extras.keep(OUTSIDE, text);
+            extras.keep(OUTSIDE_CAUSE, text);
         }
     }
 
@@ -200,7 +207,7 @@ impl Draft {
         if let Some(cause) = self.cause.as_ref().filter(|cause| !is_causation(cause)) {
             let fits_an_attribute = !cause.chars().any(char::is_control);
             if causation.is_none() && fits_an_attribute {
-                extensions.insert(OUTSIDE.to_owned(), cause.clone());
+                extensions.insert(OUTSIDE_CAUSE.to_owned(), cause.clone());
             } else {
                 extras.keep("causationid", cause);
             }
@@ -217,17 +224,12 @@ impl Draft {
     }
 }
 
-/// Whether the log's event has this source and id as a CloudEvent. Older releases showed sources percent-encoded,
-/// and a client that read one from them may send it again in that form.
+/// Whether the log's event has this source and id as a CloudEvent. A source that is no URI is shown percent-encoded,
+/// and a client may send it again in that form.
 pub(super) fn is_named(event: &Event, source: &str, id: &str) -> bool {
     let (extras, _) = Extras::of(&event.attributes);
     let own = extras.get("source").unwrap_or(event.source.as_str());
     extras.get("id").unwrap_or(event.id.as_str()) == id && (own == source || outgoing::uri_reference(own) == source)
-}
-
-/// Whether the text is a time of RFC 3339 in any year, or a number of microseconds.
-pub(super) fn is_time(text: &str) -> bool {
-    calendar::is_rfc3339(text) || wall_time::parse(text).is_some()
 }
 
 fn name<T: TryFrom<String, Error = NameError>>(text: String) -> Result<T, CloudEventError> {

@@ -9,7 +9,7 @@
 //! | `data`, `data_base64` | data ([`payload`]) |
 //! | `time`, `datacontenttype`, `dataschema`, `traceparent`, any other | an attribute of that name |
 //!
-//! A CloudEvent is returned exactly as it was published. What an event has no field for, or what differs from its field,
+//! A valid CloudEvent is returned as it was published. What an event has no field for, or what differs from its field,
 //! is stored in an attribute ([`extras`]).
 
 mod binary;

@@ -2,11 +2,14 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use dacapo_core::event::{Data, Event};
+use dacapo_core::{
+    attributes::OUTSIDE_CAUSE,
+    event::{Data, Event},
+    own_time, uri,
+};
 use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
 
 use super::{
-    draft::{OUTSIDE, is_time},
     extras::Extras,
     payload::{self, Form},
 };
@@ -20,6 +23,10 @@ pub(super) mod own {
     pub(in super::super) const POSITION: &str = "dacapoposition";
     /// When it was accepted.
     pub(in super::super) const TIME: &str = "dacapotime";
+    /// Its source as it is in the log, if that is no URI reference.
+    pub(in super::super) const SOURCE: &str = "dacaposource";
+    /// Its `dataschema`, if that is no absolute URI.
+    pub(in super::super) const SCHEMA: &str = "dacapodataschema";
     /// The bus always sets these.
     pub(in super::super) const ALWAYS: [&str; 3] = [ID, POSITION, TIME];
     /// The bus sets these to the time and the position, unless the event was published with values of its own.
@@ -27,6 +34,9 @@ pub(super) mod own {
     /// Lists those of `PERHAPS` that the event was published with, separated by spaces, so that another bus can keep them.
     pub(in super::super) const KEPT: &str = "dacapokept";
 }
+
+/// The optional attributes that the specification forbids to be empty.
+const NEVER_EMPTY: [&str; 3] = ["datacontenttype", "dataschema", "subject"];
 
 /// An event as a CloudEvent.
 pub(super) struct OutgoingEvent {
@@ -58,7 +68,7 @@ impl OutgoingEvent {
             all.insert("datacontenttype", "application/json");
         }
         // From here on, what the event was published with overrides those defaults. The bus's own attributes come last.
-        let outside = extensions.get(OUTSIDE).copied();
+        let outside = extensions.get(OUTSIDE_CAUSE).copied();
         all.extend(
             event.causation.as_ref().map(dacapo_core::EventId::as_str).or(outside).map(|cause| ("causationid", cause)),
         );
@@ -70,8 +80,18 @@ impl OutgoingEvent {
                 None => all.remove(name.as_str()),
             };
         }
-        let time = all.get("time").and_then(|time| readable_time(time)).unwrap_or_else(|| recorded.clone());
-        all.insert("time", &time);
+        // Readers refuse a whole batch for one invalid attribute, and the log's attributes may be any text.
+        let time = all.get("time").and_then(|time| own_time::parse(time).ok());
+        all.insert("time", time.as_ref().map_or(&recorded, |time| &time.text));
+        all.retain(|name, text| !text.is_empty() || !NEVER_EMPTY.contains(name));
+        let original = all.get("source").copied().unwrap_or(event.source.as_str());
+        let source = uri_reference(original);
+        all.insert("source", &source);
+        all.extend((source != original).then_some((own::SOURCE, original)));
+        if let Some(schema) = all.remove("dataschema") {
+            let is_uri = has_scheme(schema) && uri_reference(schema) == schema;
+            all.insert(if is_uri { "dataschema" } else { own::SCHEMA }, schema);
+        }
         let (version, brought) = (event.version.to_string(), brought.join(" "));
         all.extend([
             ("keyversion", &*version),
@@ -89,14 +109,6 @@ impl OutgoingEvent {
     pub(super) fn content_type(&self) -> Option<&str> {
         self.attributes.get("datacontenttype").map(String::as_str)
     }
-}
-
-/// Converts a time to RFC 3339, since readers refuse an event with any other, and the batch around it. In the log it may
-/// be a number, as the bus's own times are. If it came as a plain attribute, it may not be a time at all.
-fn readable_time(time: &str) -> Option<String> {
-    let is_number = time.bytes().all(|byte| byte.is_ascii_digit());
-    let written = if is_number { wall_time::show(wall_time::parse(time)?) } else { time.to_owned() };
-    is_time(&written).then_some(written)
 }
 
 /// Encodes an event in structured mode. JSON data keeps the exact text with which it was published.
@@ -119,7 +131,20 @@ pub(in crate::server::http) fn batch(events: &[Arc<Event>]) -> String {
 const ESCAPED: &AsciiSet =
     &CONTROLS.add(b' ').add(b'<').add(b'>').add(b'"').add(b'{').add(b'}').add(b'|').add(b'\\').add(b'^').add(b'`');
 
-/// A source as a URI reference.
+/// A source as a URI reference. One that misuses a delimiter is encoded whole.
 pub(super) fn uri_reference(source: &str) -> String {
+    let first_segment = source.split(['/', '?', '#']).next().unwrap_or_default();
+    let has_stray_colon = first_segment.contains(':') && !has_scheme(source);
+    let has_stray_bracket = source.contains(['[', ']']) && !source.contains("://[");
+    let has_stray_percent = source.contains('%') && uri::decoded(source).is_none();
+    if has_stray_colon || has_stray_bracket || has_stray_percent || source.matches('#').count() > 1 {
+        return uri::encoded(source);
+    }
     utf8_percent_encode(source, ESCAPED).to_string()
+}
+
+fn has_scheme(text: &str) -> bool {
+    let Some((scheme, rest)) = text.split_once(':') else { return false };
+    let is_allowed = |letter: char| letter.is_ascii_alphanumeric() || "+-.".contains(letter);
+    scheme.starts_with(|first: char| first.is_ascii_alphabetic()) && scheme.chars().all(is_allowed) && !rest.is_empty()
 }

@@ -126,12 +126,14 @@ fn of_bytes(bytes: &[u8], is_text: bool) -> (Data, Form) {
 /// The name and JSON value of the member that carries the data in structured mode. `None` if there is no data.
 pub(super) fn member(data: &Data, form: Form, content_type: Option<&str>) -> Option<(&'static str, Data)> {
     match form {
-        Form::Plain => Some(("data", data.clone())),
+        Form::Plain if content_type.is_none_or(is_json) || data.as_str() == "null" => Some(("data", data.clone())),
+        // Data of any other type must be a string.
+        Form::Plain => Some(("data", Data::of(&text_of(data)))),
         Form::Absent => None,
         Form::Empty if content_type.is_some_and(is_text) => Some(("data", Data::of(""))),
         Form::Empty => Some(("data_base64", Data::of(""))),
         Form::Bytes => Some(("data_base64", Data::of(&BASE64.encode(text_of(data))))),
-        Form::Base64 => Some(("data_base64", data.clone())),
+        Form::Base64 => Some(("data_base64", Data::of(&BASE64.encode(decoded(data))))),
     }
 }
 
@@ -141,11 +143,14 @@ pub(super) fn body(event: &Event, form: Form, content_type: Option<&str>) -> Vec
         Form::Absent | Form::Empty => Vec::new(),
         Form::Plain if content_type.is_none_or(is_json) => event.data.as_str().as_bytes().to_vec(),
         Form::Plain | Form::Bytes => text_of(&event.data).into_bytes(),
-        Form::Base64 => {
-            let text = text_of(&event.data);
-            BASE64.decode(&text).unwrap_or_else(|_| text.into_bytes())
-        }
+        Form::Base64 => decoded(&event.data),
     }
+}
+
+/// The bytes that the log has in base64. The placeholder of forgotten ones is no base64, and stands for its own text.
+fn decoded(data: &Data) -> Vec<u8> {
+    let text = text_of(data);
+    BASE64.decode(&text).unwrap_or_else(|_| text.into_bytes())
 }
 
 /// The content of a JSON string, or the JSON text of any other value.

@@ -163,15 +163,14 @@ async fn candidates(shared: &Shared, drafts: &[Draft], looks_for_ids: bool) -> R
         };
         let (causation, correlation_of_cause) = cause.unzip();
         let source = logged.as_ref().map(|event| event.source.clone());
-        let event = draft.event(Resolution { id, causation, source })?;
+        let mut event = draft.event(Resolution { id, causation, source })?;
         let is_known = logged.is_some();
-        // The bus names a new correlation after the first event of its batch. Known and new events are sent apart.
-        let first = candidates.iter().find(|earlier| earlier.is_known == is_known);
-        let first_id = first.map_or(&event.id, |first| &first.event.id);
-        let new_correlation = || CorrelationId::of(first_id.as_str());
         let in_log = logged.map(|event| event.correlation.clone());
         let given = in_log.or_else(|| event.correlation.clone()).or(correlation_of_cause);
-        correlations.push(given.unwrap_or_else(new_correlation));
+        // A batch has no meaning, but the bus would name a new correlation after the batch's first event.
+        let correlation =
+            given.unwrap_or_else(|| event.correlation.insert(CorrelationId::of(event.id.as_str())).clone());
+        correlations.push(correlation);
         sources.insert(event.id.clone(), &draft.source);
         candidates.push(Candidate { event, is_known });
     }

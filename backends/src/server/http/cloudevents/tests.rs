@@ -176,6 +176,8 @@ fn what_is_no_cloudevent_is_refused_and_named() {
     assert!(with("specversion", json!("0.3")).contains("specversion 0.3"));
     assert!(with("id", json!("")).contains("id is missing or empty"));
     assert!(with("time", json!("yesterday")).contains("RFC 3339"));
+    assert!(with("time", json!(1_614_556_800)).contains("microseconds"));
+    assert!(with("time", json!("0001-01-01T00:00:00Z")).contains("not in the years"));
     assert!(with("data_base64", json!("A-Z")).contains("not base64"));
     assert!(with("MyExtension", json!("x")).contains("MyExtension"));
     assert!(with("expectedversion", json!("-1")).contains("expectedversion"));
@@ -207,9 +209,9 @@ fn what_came_goes_out_as_it_came_also_after_another_bus_and_another_mode() {
     let brought = [
         json!({"sequence": "0007", "recordedtime": "2020-01-01T00:00:01Z", "time": "1950-01-01T00:00:00Z"}),
         json!({"sequence": "00000000000000000017", "subject": "tea"}),
-        json!({"source": "my teller", "subject": "acc 3", "partitionkey": "p"}),
+        json!({"source": "/my%20teller", "subject": "acc 3", "partitionkey": "p"}),
         json!({"iodebeziumtxtotalorder": "1", "subject": long, "correlationid": long, "partitionkey": long}),
-        json!({"id": long, "source": long}),
+        json!({"id": long, "source": "/long".repeat(300)}),
         json!({"comexample": "a\u{85}b\n\"%41", "cloudevent": "{}", "outsidecause": "x"}),
         many,
         json!({"datacontenttype": "text/plain", "data": "thank you"}),
@@ -305,4 +307,25 @@ fn a_quoted_header_says_what_stands_between_its_quotes() {
     assert_eq!(subject(r#""a%20\\b""#), r"a \b");
     assert_eq!(subject(r#""open\""#), r#""open\""#, "the mark at its end is escaped");
     assert_eq!(subject("Zoë"), "Zoë", "as programs write it that encode nothing");
+}
+
+#[test]
+fn any_event_of_the_log_is_a_valid_cloudevent() {
+    let shown = |source: &str, attributes: Value, data: Value| {
+        let event = NewEvent::new(EventId::of("e"), EventType::of("T"), Key::of("k"), &data);
+        let attributes = serde_json::from_value(attributes).expect("are attributes");
+        as_json(&event.with_source(Source::of(source)).with_attributes(attributes))
+    };
+    for (source, uri) in [("my teller", "my%20teller"), ("100%", "100%25"), ("my_shop:1", "my_shop%3A1")] {
+        let event = shown(source, json!({}), Value::Null);
+        assert_eq!((&event["source"], &event["dacaposource"]), (&json!(uri), &json!(source)));
+        let passed_on = read(&[("content-type", "application/cloudevents+json")], &event.to_string()).expect("is one");
+        assert_eq!(passed_on[0].source, Some(Source::of(source)));
+    }
+    let odd = json!({"subject": "", "dataschema": "order.json", "time": "2021-03-01 12:00:00z", "datacontenttype": "text/plain"});
+    let event = shown("urn:shop:1", odd, json!([1]));
+    assert_eq!((event.get("subject"), event.get("dataschema"), event.get("dacaposource")), (None, None, None));
+    assert_eq!((&event["time"], &event["data"]), (&json!("2021-03-01T12:00:00Z"), &json!("[1]")));
+    let forgotten = shown("s", json!({"cloudevent": r#"{"data":"base64"}"#}), json!("(forgotten)"));
+    assert_eq!(forgotten["data_base64"], "KGZvcmdvdHRlbik=");
 }

@@ -9,7 +9,6 @@ use dacapo_picture::{
     rails::{self, EventRows, Line, Order, Row, Tone},
     words::{count, grouped},
 };
-use dacapo_service::invariants::happened;
 use maud::{Html, html};
 
 use super::IdFacts;
@@ -58,7 +57,7 @@ fn build_rows(context: &mut PageContext<'_>, facts: &IdFacts<'_>) -> Result<Vec<
         history.steps().next_back().filter(|last| waits.iter().all(|it| it.event.position != last.position));
     let handlers = Handlers::Active(last_step.map(|last| last.position));
     let annotator = Annotator { context, subject: id, outcomes, problems, waits, handlers };
-    let event_rows = EventRows::new(&events, &causes, context.declared, &happened);
+    let event_rows = EventRows::new(&events, &causes, context.declared, &dacapo_core::Event::happened);
     let (mut rows, mut awaited) = (Vec::new(), Vec::new());
     for line in lines {
         match line {
