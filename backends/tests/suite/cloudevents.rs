@@ -294,11 +294,13 @@ async fn an_event_of_the_log_is_known_again_by_what_was_read_of_it() {
     let own = json!({"id": "sp", "type": "T", "key": "k", "source": "my shop", "data": 1});
     server.post("/v1/events", &own.to_string()).await;
     let read = shown(&server, 1).await;
-    assert_eq!(read["source"], "my shop");
+    assert_eq!((&read["source"], &read["dacaposource"]), (&json!("my%20shop"), &json!("my shop")));
     assert_eq!(send(&server, read.clone()).await, (200, "duplicate".to_owned(), 1));
-    let mut as_formerly_shown = read;
-    as_formerly_shown["source"] = json!("my%20shop");
-    assert_eq!(send(&server, as_formerly_shown).await, (200, "duplicate".to_owned(), 1));
+    for source in ["my shop", "my%20shop"] {
+        let mut without_original = read.clone();
+        (without_original["source"], without_original["dacaposource"]) = (json!(source), Value::Null);
+        assert_eq!(send(&server, without_original).await, (200, "duplicate".to_owned(), 1));
+    }
     server.shut_down().await;
 }
 

@@ -208,3 +208,33 @@ fn decode<V: Events>(content: Content<'_>) -> Result<V, String> {
     // `Data` also reads what other languages write, such as `100.0` for a whole number.
     Data::from_text(tagged).and_then(|tagged| tagged.to()).map_err(|error| describe_error(&error))
 }
+
+#[cfg(test)]
+mod tests {
+    use dacapo_core::{Attributes, Key, Position, Version};
+
+    use super::*;
+    use crate::variant;
+
+    #[derive(Serialize, serde::Deserialize)]
+    enum AccountEvent {
+        Deposited { pence: u64, at: u64 },
+    }
+
+    impl Events for AccountEvent {
+        const PREFIX: &str = "acc-";
+
+        fn upgrade(old: &OldForm<'_, Self>) -> Option<Self> {
+            Some(Self::Deposited { pence: old.data(variant!(Self::Deposited))?, at: old.happened().0 })
+        }
+    }
+
+    #[test]
+    fn an_upgrade_sees_when_an_imported_event_happened() {
+        let attributes = Attributes::default().with("time", "1970-01-01T00:00:01Z").expect("is one");
+        let event = NewEvent::new(EventId::of("e"), EventType::of("Deposited"), Key::of("acc-1"), &5);
+        let event = event.with_attributes(attributes).accepted(Position(1), Version(1), WallTime(9_000_000));
+        let upgraded = check_form::<AccountEvent>(Content::of(&event)).expect("is read").expect("is upgraded");
+        assert_eq!(upgraded.as_str(), r#"{"pence":5,"at":1000000}"#);
+    }
+}

@@ -32,7 +32,6 @@ mod services;
 mod skip;
 mod timers;
 mod tokens;
-pub(super) mod wall_time;
 mod why;
 
 use std::sync::Arc;

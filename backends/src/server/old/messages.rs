@@ -14,8 +14,6 @@ use serde::{Deserialize, de::DeserializeOwned};
 use serde_json::{Value, json};
 use sha1::{Digest as _, Sha1};
 
-use crate::server::http::wall_time;
-
 const MICROS_PER_SEC: u64 = 1_000_000;
 
 /// A message from a client.
@@ -200,7 +198,8 @@ fn parse_json<T: DeserializeOwned>(message: &[u8]) -> Result<T, String> {
 /// Parses `since`, and returns the next full second after it. `None` means the beginning of the log.
 fn parse_since(since: &str) -> Result<Option<WallTime>, String> {
     let year = since.split_once('-').and_then(|(year, _)| year.parse::<u16>().ok().filter(|_| year.len() == 4));
-    match (year, wall_time::parse(since)) {
+    let parsed = calendar::parse(since).filter(|it| it.form == calendar::TimeForm::Rfc3339);
+    match (year, parsed.map(|it| it.time)) {
         (Some(_), Some(time)) => Ok(Some(WallTime((time.0 / MICROS_PER_SEC + 1) * MICROS_PER_SEC))),
         // The time lies before the Unix epoch.
         (Some(..=1970), None) => Ok(None),

@@ -1,4 +1,4 @@
-//! Backups on a file system without hard links. A preloaded library makes them fail, as exFAT does.
+//! Backups on a file system without hard links. A preloaded library makes them fail, as FAT does.
 
 use std::{fs, process::Command};
 

@@ -4,6 +4,7 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use dacapo_core::{
     attributes::OUTSIDE_CAUSE,
+    calendar,
     event::{Data, Event},
     own_time, uri,
 };
@@ -13,7 +14,6 @@ use super::{
     extras::Extras,
     payload::{self, Form},
 };
-use crate::server::http::wall_time;
 
 /// The attributes in which the bus adds what it knows about an event.
 pub(super) mod own {
@@ -49,7 +49,7 @@ pub(super) struct OutgoingEvent {
 impl OutgoingEvent {
     pub(super) fn of(event: &Event) -> Self {
         let (extras, extensions) = Extras::of(&event.attributes);
-        let recorded = wall_time::show(event.time);
+        let recorded = calendar::rfc3339_micros(event.time);
         // Twenty digits, so that texts sort like numbers.
         let position = format!("{:020}", event.position.0);
         let mut all = BTreeMap::from([
