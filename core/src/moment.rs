@@ -36,18 +36,7 @@ pub enum MomentError {
 }
 
 impl Moment {
-    /// Returns the position at which a key had its state of this moment. A time is compared with [`Event::happened`](crate::Event::happened).
-    pub fn position_for_state(&self, log: &mut dyn Reader, key: &Key) -> Result<Position, MomentError> {
-        let mut position = self.position(log, Some(key))?;
-        let Self::Time(time) = self else { return Ok(position) };
-        // What the bus accepted later may have happened before. An import may also be ordered by key instead of by time.
-        for key in [None, Some(key.clone())] {
-            position = last_in_time(log, Query { key, ..Query::default() }, position, *time)?;
-        }
-        Ok(position)
-    }
-
-    /// Returns the position of the last event that the bus had accepted, or 0 if it had none. A version without a key refers to `about`.
+    /// Returns the position of the last event that had happened, or 0 if none had. A version without a key refers to `about`.
     pub fn position(&self, log: &mut dyn Reader, about: Option<&Key>) -> Result<Position, MomentError> {
         let unknown = |why: String| Err(MomentError::Unknown(format!("there is no moment {self}: {why}")));
         let end = log.query(&Query { limit: 1, ..Query::default() })?.read_at;
@@ -83,27 +72,6 @@ impl Moment {
             }
         }
     }
-}
-
-/// Moves `position` on through the events of `query`, and stops before the first that happened after `time`.
-fn last_in_time(
-    log: &mut dyn Reader,
-    mut query: Query,
-    mut position: Position,
-    time: WallTime,
-) -> Result<Position, StoreError> {
-    query.cursor = Some(position);
-    while query.cursor.is_some() {
-        let page = log.query(&query)?;
-        for event in &page.events {
-            if event.happened() > time {
-                return Ok(position);
-            }
-            position = event.position;
-        }
-        query.cursor = page.next;
-    }
-    Ok(position)
 }
 
 impl FromStr for Moment {

@@ -55,8 +55,10 @@ pub fn parse(written: &str) -> Result<OwnTime, String> {
     Ok(OwnTime { text, guessed_unit: None })
 }
 
-/// Reads a stored attribute, which may be any text. A time before 1970 counts as the start of that year.
+/// Reads a stored attribute, which may be any text, and ignores what [`parse`] refuses. A time before 1970 counts as the start
+/// of that year.
 pub(crate) fn of_attribute(text: &str) -> Option<WallTime> {
+    parse(text).ok()?;
     calendar::parse(text).map(|parsed| parsed.time).or_else(|| has_plausible_year(text).then_some(WallTime(0)))
 }
 
@@ -139,6 +141,7 @@ mod tests {
             "18446744073709551615",
         ] {
             assert!(parse(written).is_err(), "{written}");
+            assert_eq!(of_attribute(written), None, "{written}");
         }
     }
 

@@ -55,8 +55,12 @@ struct Source {
 
 impl Source {
     async fn open(server: &Server, path: &str, headers: &str) -> Self {
+        Self::open_bare(server, path, &format!("accept: text/event-stream\r\n{headers}")).await
+    }
+
+    async fn open_bare(server: &Server, path: &str, headers: &str) -> Self {
         let mut stream = TcpStream::connect(server.address).await.expect("connects");
-        let request = format!("GET {path} HTTP/1.1\r\nhost: localhost\r\naccept: text/event-stream\r\n{headers}\r\n");
+        let request = format!("GET {path} HTTP/1.1\r\nhost: localhost\r\n{headers}\r\n");
         stream.write_all(request.as_bytes()).await.expect("is sent");
         let mut source = Self { head: String::new(), lines: BufReader::new(stream).lines() };
         while let Some(line) = source.line().await.filter(|line| !line.is_empty()) {
@@ -105,6 +109,15 @@ async fn publish(server: &Server, ids: &[&str]) {
         let event = json!({"id": id, "type": "Paid", "key": "k", "source": "till"}).to_string();
         assert_eq!(server.post("/v1/events", &event).await.0, 200);
     }
+}
+
+#[tokio::test]
+async fn the_first_data_of_a_bare_follow_is_an_event_of_the_log() {
+    let server = Server::start().await;
+    let mut source = Source::open_bare(&server, "/v1/events?follow=true", "").await;
+    assert_eq!(source.next().await.expect("is open").data, None);
+    publish(&server, &["a"]).await;
+    assert_eq!(source.event().await.1, "a");
 }
 
 #[tokio::test]

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use dacapo_core::{
-    CorrelationId, NewEvent,
+    CorrelationId, NewEvent, Refusal,
     attributes::{AttributeError, OUTSIDE_CAUSE},
     store::Query,
 };
@@ -19,6 +19,22 @@ pub(super) fn with_outside_cause(event: &NewEvent) -> Result<NewEvent, Attribute
     }
     event.correlation = event.correlation.or_else(|| Some(CorrelationId::of(event.id.clone())));
     Ok(event)
+}
+
+/// Whether the bus has refused the event only because its cause belongs into the attribute.
+pub(super) async fn is_outside(bus: &Client, event: &NewEvent, reason: Refusal) -> bool {
+    let Some(cause) = &event.causation else { return false };
+    match reason {
+        Refusal::UnknownCause | Refusal::CauseOfOtherCorrelation => true,
+        Refusal::IdHasOtherContent if cause.is_reserved() => true,
+        // An earlier run may have published the line before its cause came.
+        Refusal::IdHasOtherContent => {
+            let query = Query { id: Some(event.id.clone()), limit: 1, ..Query::default() };
+            let Ok(page) = bus.query(&query).await else { return false };
+            page.events.first().is_some_and(|logged| logged.attributes.get(OUTSIDE_CAUSE) == Some(cause.as_str()))
+        }
+        _ => false,
+    }
 }
 
 /// Moves all causes that are neither in the log nor earlier in the batch, so that the batch can stay one commit. Returns

@@ -119,7 +119,7 @@ impl<'a> Publisher<'a> {
                     }
                     self.receipts.add(receipt.position, receipt.is_duplicate);
                     self.report_warnings(line);
-                    if let Some(sentence) = causes::warning(line, event) {
+                    if let Some(sentence) = causes::warning(line, event).filter(|_| !receipt.is_duplicate) {
                         self.warnings.warn(line.number, "causes outside the log", &sentence);
                     }
                     if let Some(stated) = line.version.filter(|stated| *stated != receipt.version) {
@@ -146,11 +146,11 @@ impl<'a> Publisher<'a> {
             Err(ClientError::Inconsistent { key, head, .. }) => {
                 Err(Usage::error(format!("{prefix}the expectation does not hold: {key} is at version {head}")))
             }
-            // The id has other content if an earlier run has published the line before its cause came.
-            Err(ClientError::Refused {
-                reason: Refusal::UnknownCause | Refusal::CauseOfOtherCorrelation | Refusal::IdHasOtherContent,
-                ..
-            }) if event.causation.is_some() => self.publish(&[(line, &causes::with_outside_cause(event)?)]),
+            Err(ClientError::Refused { reason, .. })
+                if self.runtime.block_on(causes::is_outside(&self.bus, event, reason)) =>
+            {
+                self.publish(&[(line, &causes::with_outside_cause(event)?)])
+            }
             Err(ClientError::Refused { message, .. }) => {
                 Err(Usage::error(format!("{prefix}the bus refuses the event: {message}")))
             }

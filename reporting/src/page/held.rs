@@ -42,7 +42,7 @@ impl States {
             return Ok(Self::default());
         }
         let (text, log) = (ask.get("at").unwrap_or("now"), context.log.reader());
-        let (at, wrong) = match text.parse::<Moment>().and_then(|moment| moment.position_for_state(log, key)) {
+        let (at, wrong) = match text.parse::<Moment>().and_then(|moment| moment.position(log, Some(key))) {
             Ok(at) => (at, None),
             Err(MomentError::Store(error)) => return Err(error.into()),
             Err(wrong) => (context.standing.end, Some(wrong.to_string())),

@@ -81,7 +81,7 @@ pub(super) fn coverage_note(context: &PageContext<'_>, ask: &Ask, path: &[&str],
 }
 
 fn last_event_time(context: &mut PageContext<'_>) -> Result<WallTime, StoreError> {
-    Ok(context.log.at(context.standing.end)?.map_or_default(|last| last.happened()))
+    Ok(context.log.at(context.standing.end)?.map_or_default(|last| last.time))
 }
 
 /// Parses the query parameter `name` as a time. A browser's date field sends no time zone, so the default is UTC.

@@ -87,12 +87,12 @@ impl fmt::Display for Part {
     }
 }
 
-/// The last position before a time. Times have no index, so this bisects. Events that are out of order blur the result.
+/// The last position before a time. Times have no index, so this bisects. A clock that was set back blurs the result.
 fn last_before(log: &mut Log, time: WallTime, log_end: Position) -> Result<Position, StoreError> {
     let (mut earlier, mut later) = (0, log_end.0 + 1);
     while later - earlier > 1 {
         let middle = u64::midpoint(earlier, later);
-        if log.at(Position(middle))?.is_some_and(|event| event.happened() < time) {
+        if log.at(Position(middle))?.is_some_and(|event| event.time < time) {
             earlier = middle;
         } else {
             later = middle;

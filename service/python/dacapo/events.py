@@ -16,7 +16,9 @@ Frame = dict[str, Any]
 T = TypeVar("T")
 
 # A day in UTC, or a time with its zone.
-_OWN_TIME = re.compile(r"(19|[2-9]\d)\d\d-\d\d-\d\d([T ]\d\d:\d\d(:\d\d(\.\d+)?)?(Z|[+-]\d\d:\d\d))?", re.IGNORECASE)
+_OWN_TIME = re.compile(r"(19|[2-9]\d)\d\d-\d\d-\d\d([T ]([01]\d|2[0-3]):\d\d(?P<seconds>:\d\d(\.\d+)?)?(Z|[+-]\d\d:[0-5]\d))?", re.IGNORECASE)
+# As microseconds, a smaller number is before 1974, and more likely meant as seconds or milliseconds.
+_MICROSECONDS_MIN = 10**14
 
 NAME_BYTES_MAX = 256
 NAME_RULE = f"use 1 to {NAME_BYTES_MAX} bytes without control characters"
@@ -115,16 +117,19 @@ class Event:
 
 
 def _own_time(text: str) -> int | None:
-    """Reads the attribute `time`, which may be any text."""
+    """Reads the attribute `time`, which may be any text. Returns `None` for a time that an import would refuse."""
     if text.isascii() and text.isdigit():
-        return int(text)
-    if not _OWN_TIME.fullmatch(text):
+        return int(text) if int(text) >= _MICROSECONDS_MIN else None
+    written = _OWN_TIME.fullmatch(text)
+    if not written:
         return None
     try:
         parsed = datetime.fromisoformat(text.upper())
     except ValueError:
         return None
-    return (parsed.replace(tzinfo=parsed.tzinfo or UTC) - datetime.fromtimestamp(0, UTC)) // timedelta(microseconds=1)
+    own = (parsed.replace(tzinfo=parsed.tzinfo or UTC) - datetime.fromtimestamp(0, UTC)) // timedelta(microseconds=1)
+    # A time before 1970 must be written in full.
+    return own if own >= 0 or written["seconds"] else None
 
 
 class Mark(NamedTuple):

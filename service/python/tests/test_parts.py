@@ -469,4 +469,6 @@ class Imports(unittest.TestCase):
         times = {"2021-03-01": march, "2021-03-01T01:00:00.1234567+01:00": march + 123_456, str(march): march, "1961-08-04T19:24:00Z": 0}
         for text, happened in (times | dict.fromkeys(("2099-01-01", "0001-01-01T00:00:00Z", "2021-03-01T12:00", "soon"), accepted)).items():
             self.assertEqual(replace(event, attributes={"time": text}).happened, happened, text)
+        for text in ("1614556800", "1614556800000", "1961-08-04", "2021-02-30", "2021-03-01T24:00:00Z"):
+            self.assertEqual(replace(event, attributes={"time": text}).happened, accepted, text)
         self.assertEqual(event.happened, accepted)

@@ -32,7 +32,8 @@ pub struct Unrouted {
 }
 
 /// Returns a request's route and its parameters: the values of the path's `{…}` segments, and the query's fields.
-/// A route gets one value for each name, so a name with different values is refused. `HEAD` finds the route of `GET`.
+/// A route gets one value for each name, so the path wins over the query, and a field with different values is refused.
+/// `HEAD` finds the route of `GET`.
 pub fn find(
     routes: &[Route],
     method: &str,
@@ -55,6 +56,9 @@ pub fn find(
         return refuse(400, "the query is not UTF-8 with valid percent-escapes; encode it");
     };
     for (name, value) in fields {
+        if placeholders(route.path).any(|of_path| of_path == name) {
+            continue;
+        }
         match parameters.entry(name) {
             Entry::Vacant(free) => drop(free.insert(value)),
             Entry::Occupied(taken) if *taken.get() == value => {}
@@ -225,7 +229,7 @@ mod tests {
     #[test]
     fn a_last_placeholder_with_a_star_takes_the_rest_of_the_path() {
         let routes = [Route { method: Method::Get, path: "/files/{*rest}" }];
-        let parameters = |path: &str| find(&routes, "GET", path, "").ok().map(|(_, parameters)| parameters);
+        let parameters = |path: &str| find(&routes, "GET", path, "rest=query").ok().map(|(_, parameters)| parameters);
         assert_eq!(parameters("/files/"), None);
         for (path, rest) in [("/files/a", "a"), ("/files/a/b%20c/", "a/b c/")] {
             let found = parameters(path).expect("is routed");
@@ -246,9 +250,9 @@ mod tests {
     fn a_name_with_different_values_is_refused() {
         let find =
             |query: &str| find(&routes(), "GET", "/accounts/7/statement", query).map_err(|it| it.response.status);
-        for query in ["a=1&a=2", "a=1&%61=", "id=8"] {
+        for query in ["a=1&a=2", "a=1&%61="] {
             assert_eq!(find(query), Err(400), "{query}");
         }
-        assert_eq!(find("a=1&id=7&a=1"), Ok(find("a=1").expect("is routed")));
+        assert_eq!(find("a=1&id=8&id=9&a=1"), Ok(find("a=1").expect("is routed")));
     }
 }

@@ -245,10 +245,10 @@ impl LuaService {
                 if self.is_old { path_of(request.route, &request.parameters) } else { request.route.to_owned() };
             (request.method.as_str(), route, arguments, value::to_lua(lua, &data)?).into_lua_multi(lua)
         });
-        // An invalid key is the client's mistake if the request has supplied it, and the script's otherwise.
+        // An invalid key is the client's mistake if the request has supplied its fault, and the script's otherwise.
         if let (Err(CallError::Failed(sentence)), Some(key)) = (&outcome.result, &outcome.run.invalid_key)
             && sentence.contains(&key.why)
-            && (key.is_made_of(&data) || request.parameters.values().any(|value| key.has_part(value)))
+            && (key.is_fault_of_json(&data) || request.parameters.values().any(|value| key.is_fault_of(value)))
         {
             return Ok((Response::error(400, &format!("invalid id: {}", key.why)), Run::idle()));
         }

@@ -9,7 +9,7 @@ use std::{
     sync::Arc,
 };
 
-use dacapo_core::{CorrelationId, Data, EventType, Key, WallTime, digest::digest_of};
+use dacapo_core::{CorrelationId, Data, EventType, Key, NameError, WallTime, digest::digest_of};
 use serde_json::Value;
 
 use super::{caller::Caller, gathered::Writes, long_numbers::LongNumbers, numbers::CounterChange, value};
@@ -57,18 +57,30 @@ pub(super) struct InvalidKey {
 }
 
 impl InvalidKey {
-    /// Whether the text contains a string of this JSON value.
-    pub(super) fn is_made_of(&self, value: &Value) -> bool {
+    /// Whether a string of this JSON value carries the fault.
+    pub(super) fn is_fault_of_json(&self, value: &Value) -> bool {
         match value {
-            Value::String(part) => self.has_part(part),
-            Value::Array(items) => items.iter().any(|item| self.is_made_of(item)),
-            Value::Object(fields) => fields.values().any(|field| self.is_made_of(field)),
+            Value::String(part) => self.is_fault_of(part),
+            Value::Array(items) => items.iter().any(|item| self.is_fault_of_json(item)),
+            Value::Object(fields) => fields.values().any(|field| self.is_fault_of_json(field)),
             _ => false,
         }
     }
 
-    pub(super) fn has_part(&self, part: &str) -> bool {
-        if part.is_empty() { self.text.is_empty() } else { self.text.contains(part) }
+    /// Whether `part` is in the text, and brings what makes it invalid.
+    pub(super) fn is_fault_of(&self, part: &str) -> bool {
+        if !self.text.contains(part) {
+            return false;
+        }
+        match Key::new(self.text.as_str()) {
+            Err(NameError::Empty { .. }) => true,
+            Err(NameError::TooLong { bytes, bytes_max, .. }) => {
+                part.len() > bytes_max || bytes - part.len() <= bytes_max
+            }
+            Err(_) => part.contains(char::is_control),
+            // The key is valid but reserved.
+            Ok(_) => part.starts_with('$') && self.text.starts_with(part),
+        }
     }
 }
 

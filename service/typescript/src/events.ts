@@ -38,15 +38,27 @@ export interface Event<Type extends string = string, Data = unknown> {
   readonly attributes?: Readonly<Record<string, string>>;
 }
 
-/** A day in UTC, or a time with its zone. The group has the digits between milliseconds and microseconds. */
-const OWN_TIME = /^(?:19|[2-9]\d)\d\d-\d\d-\d\d(?:[T ]\d\d:\d\d(?::\d\d(?:\.\d{1,3}(\d{0,3})\d*)?)?(?:Z|[+-]\d\d:\d\d))?$/i;
+/** A day in UTC, or a time with its zone. The groups have the day, the seconds, and the digits between milliseconds and microseconds. */
+const OWN_TIME = /^((?:19|[2-9]\d)\d\d-\d\d-\d\d)(?:[T ](?:[01]\d|2[0-3]):\d\d(:\d\d(?:\.\d{1,3}(\d{0,3})\d*)?)?(?:Z|[+-]\d\d:\d\d))?$/i;
+
+/** As microseconds, a smaller number is before 1974, and more likely meant as seconds or milliseconds. */
+const MICROSECONDS_MIN = 1e14;
 
 /** Like `event.time`, but by the event's own time if it was imported with one. It is never after `time`, nor before 1970. */
 export function happened({ time, attributes }: Pick<Event, "time" | "attributes">): number {
-  const text = attributes?.time ?? "";
-  const written = OWN_TIME.exec(text);
-  const own = written ? Date.parse(text) * 1000 + Number((written[1] ?? "").padEnd(3, "0")) : Number(/^\d+$/.exec(text)?.[0]);
+  const own = ownTime(attributes?.time ?? "");
   return Number.isNaN(own) ? time : Math.max(0, Math.min(own, time));
+}
+
+/** Reads the attribute `time`, which may be any text. Returns `NaN` for a time that an import would refuse. */
+function ownTime(text: string): number {
+  if (/^\d+$/.test(text)) return Number(text) >= MICROSECONDS_MIN ? Number(text) : NaN;
+  const [, day, seconds, digits = ""] = OWN_TIME.exec(text) ?? [];
+  // `Date` takes the 30th of February for a day in March.
+  if (day === undefined || new Date(day).getUTCDate() !== Number(day.slice(-2))) return NaN;
+  const own = Date.parse(text) * 1000 + Number(digits.padEnd(3, "0"));
+  // A time before 1970 must be written in full.
+  return own >= 0 || seconds !== undefined ? own : NaN;
 }
 
 /** One of these types, with the data that `Events` declares for it. Nothing checks that at run time. */

@@ -324,5 +324,6 @@ await test("an event happened at its own time, between 1970 and its acceptance",
   const of = (time: string) => happened({ time: accepted, attributes: { time } });
   assert.deepEqual(["2021-03-01", "2021-03-01T01:00:00.1234567+01:00", String(march), "1961-08-04T19:24:00Z"].map(of), [march, march + 123_456, march, 0]);
   for (const text of ["2099-01-01", "0001-01-01T00:00:00Z", "2021-03-01T12:00", "soon"]) assert.equal(of(text), accepted, text);
+  for (const text of ["1614556800", "1614556800000", "1961-08-04", "2021-02-30", "2021-03-01T24:00:00Z"]) assert.equal(of(text), accepted, text);
   assert.equal(happened({ time: accepted }), accepted);
 });

@@ -44,7 +44,7 @@ const KNOWN: &[(&str, &str, Use)] = &[
     ("min_protocol_version", "PGMINPROTOCOLVERSION", Use::Only(&["3.0"])),
     ("replication", "", Use::Only(&["false", "off", "no", "0"])),
     // All hosts are asked for their roles, and the primary is used.
-    ("target_session_attrs", "", Use::Only(&["any", "read-write", "primary", "prefer-standby"])),
+    ("target_session_attrs", "PGTARGETSESSIONATTRS", Use::Only(&["any", "read-write", "primary", "prefer-standby"])),
     ("require_auth", "PGREQUIREAUTH", Use::Only(&[])),
     ("requirepeer", "PGREQUIREPEER", Use::Only(&[])),
     ("sslcrl", "PGSSLCRL", Use::Only(&[])),

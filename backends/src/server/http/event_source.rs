@@ -61,7 +61,10 @@ pub(super) async fn stream(
     let first = match other_log.map(HttpError::from) {
         Some(error) => first.event("reset").data(serde_json::to_string(&error.problem()).unwrap_or_default()),
         // Some clients, such as `eventsource` for Node, drop an id without data. They would resume from a later end of the log.
-        None if follower.starts_at_end => first.event("start").data(format!(r#"{{"position":{}}}"#, follower.after())),
+        // A bare `?follow=true` may come from a reader that takes each `data:` line for an event of the log.
+        None if follower.starts_at_end && is_accepted(headers) => {
+            first.event("start").data(format!(r#"{{"position":{}}}"#, follower.after()))
+        }
         None => first,
     };
     let events = stream::unfold((follower, ids), |(mut follower, ids)| async {

@@ -88,7 +88,7 @@ impl Twins {
         }
         match self.files.link(&self.path, &aside) {
             Err(error) if error.kind() == io::ErrorKind::Unsupported => {
-                self.with_path(self.files.copy(&self.path, &aside))?
+                self.with_path(self.files.copy(&self.path, &aside))?;
             }
             linked => self.with_path(linked)?,
         }

@@ -15,7 +15,9 @@ bus:add_route("/carts/{id}", POST, function(_, _, args, data)
   bus:send("Added", data and data.cart or args.id, false, nil, {})
   return HTTP_OK
 end)
-bus:add_route("/broken/{id}", POST, function() bus:send("Added", "$own", true, nil, {}) end)"#;
+bus:add_route("/broken/{id}", POST, function() bus:send("Added", "$counter-1", true, nil, {}) end)
+bus:add_route("/long/{id}", POST, function(_, _, args) bus:send("Added", ("x"):rep(300) .. args.id, true, nil, {}) end)
+bus:add_route("/tab/{id}", POST, function(_, _, args) bus:send("Added", "x\t" .. args.id, true, nil, {}) end)"#;
 
 #[test]
 fn a_route_serves_head_and_refuses_what_it_cannot_take_whole() {
@@ -32,7 +34,10 @@ fn a_route_serves_head_and_refuses_what_it_cannot_take_whole() {
         ("POST", "/carts/a%0Ab", "", 400),
         ("POST", "/carts/$7", "", 400),
         ("POST", "/carts/7", r#"{"cart":""}"#, 400),
-        ("POST", "/broken/7", "", 500),
+        ("POST", "/broken/7?page=1", "", 500),
+        ("POST", "/long/7", "", 500),
+        ("POST", "/tab/7", "", 500),
+        ("GET", "/carts/7?id=8", "", 200),
     ] {
         let answer = cart.ask(method, path, body);
         assert_eq!(answer.0, status, "{method} {path} {body}: {answer:?}");

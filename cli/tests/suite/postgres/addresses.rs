@@ -94,6 +94,8 @@ fn an_address_leads_where_it_leads_psql() {
         (&format!("{url}?sslmode="), "", Neither),
         (&format!("{url}?sslmode=disable"), "PGSSLMODE=require PGREQUIRESSL=1", Second),
         (url, "PGREQUIRESSL=1", Neither),
+        (url, "PGTARGETSESSIONATTRS=standby", Neither),
+        (url, "PGTARGETSESSIONATTRS=primary", Second),
         (url, "PGREQUIRESSL=1 PGSSLMODE=prefer", Second),
         (&format!("{url}?host=FOLDER&sslmode=require"), "", Second),
     ] {

@@ -11,6 +11,7 @@ mod comparison;
 mod decisions;
 mod dropped;
 mod findings;
+mod own_times;
 mod rehearsal;
 mod replay;
 mod state;

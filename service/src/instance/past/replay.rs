@@ -60,7 +60,7 @@ struct StateCopy {
 
 pub(super) struct Replay<'a> {
     pub(super) instance: AnyInstance,
-    log: &'a mut dyn Reader,
+    pub(super) log: &'a mut dyn Reader,
     histories: BTreeMap<Key, History>,
     copy_count: usize,
     copies_made: u64,
@@ -123,6 +123,15 @@ impl<'a> Replay<'a> {
 
     /// Adds the next event to the view and returns it, if there is one up to this position.
     pub(super) fn follow_next(&mut self, through: Position) -> Result<Option<Arc<Event>>, StoreError> {
+        let next = self.next_for_view(through)?;
+        if let Some(event) = &next {
+            self.follow(event);
+        }
+        Ok(next)
+    }
+
+    /// Returns the next event of the view's types, if there is one up to this position.
+    pub(super) fn next_for_view(&mut self, through: Position) -> Result<Option<Arc<Event>>, StoreError> {
         let types = &self.instance.view_types;
         if self.ahead.is_empty() && self.ahead_through < through && !types.is_empty() {
             let read = Read::Log { after: self.ahead_through, types: types.clone(), limit: 0 };
@@ -132,13 +141,14 @@ impl<'a> Replay<'a> {
         }
         self.instance.view.position = through;
         let is_due = self.ahead.front().is_some_and(|next| next.position <= through);
-        let next = if is_due { self.ahead.pop_front() } else { None };
-        if let Some(event) = &next {
-            self.instance.contribute(event);
-            self.followed = event.position;
-            self.followed_forgotten |= is_forgotten(event);
-        }
-        Ok(next)
+        Ok(if is_due { self.ahead.pop_front() } else { None })
+    }
+
+    /// Adds an event to the view.
+    pub(super) fn follow(&mut self, event: &Event) {
+        self.instance.contribute(event);
+        self.followed = event.position;
+        self.followed_forgotten |= is_forgotten(event);
     }
 
     /// The positions of a key's events up to this one.

@@ -1,9 +1,13 @@
 //! Computes what a key held at some moment of a recorded log.
 
-use dacapo_core::{Event, Key, Position, ServiceName, Version, WallTime, moment::Moment, store::Reader, trace::How};
+use std::hash::Hash;
+
+use dacapo_core::{
+    Event, Key, Position, ServiceName, Version, WallTime, digest::digest_of, moment::Moment, store::Reader, trace::How,
+};
 use serde::Serialize;
 
-use super::{PastError, Show, replay::Replay};
+use super::{PastError, Show, own_times, replay::Replay};
 use crate::{instance::erased::ErasedService, service::Service};
 
 /// What a key held, where in the log, and by which code.
@@ -51,15 +55,20 @@ pub(super) struct Question<'a> {
 }
 
 /// Answers a question by folding the log. `show` reads the key's value, and `each` is told of every step towards it.
-pub(super) fn fold<S: Service, T>(
+pub(super) fn fold<S: Service, T: Hash>(
     service: S,
     show: Show<S, T>,
     log: &mut dyn Reader,
     Question { key, moment, with_view }: Question<'_>,
     mut each: Option<&mut EachStep<'_, T>>,
 ) -> Result<StateAt<T>, PastError> {
-    let position = moment.position_for_state(log, key)?;
+    let (mut position, end) = (moment.position(log, Some(key))?, Moment::Now.position(log, None)?);
     let mut replay = Replay::new(Box::new(ErasedService(service)), log)?;
+    let until = if let Moment::Time(time) = moment { Some(*time) } else { None };
+    if let Some(time) = until {
+        let types = if with_view { &replay.instance.view_types } else { &replay.instance.types };
+        position = own_times::position_of(replay.log, time, position, key, types, with_view)?;
+    }
     replay.instance.states.get_or_create(key);
     let read_value = |replay: &Replay<'_>| {
         let (value, _) = replay.instance.run_code(|service, context| show(service.typed(), key, &mut context.typed()));
@@ -79,8 +88,12 @@ pub(super) fn fold<S: Service, T>(
     };
     let version = replay.version_at(key, position)?;
     if with_view {
-        while let Some(event) = replay.follow_next(position)? {
-            step(&mut replay, &event)?;
+        while let Some(event) = replay.next_for_view(position)? {
+            // In an import that is ordered by key, later events of other keys come before this key's.
+            if !until.is_some_and(|time| own_times::is_late(&event, time)) {
+                replay.follow(&event);
+                step(&mut replay, &event)?;
+            }
         }
     } else {
         let mut after = Version::ZERO;
@@ -93,8 +106,20 @@ pub(super) fn fold<S: Service, T>(
             }
         }
     }
+    let state = read_value(&replay)?;
+    // Only folding shows whether the state depends on an event of another key that is in time, but beyond the position.
+    if let Some(time) = until.filter(|_| with_view) {
+        while let Some(event) = replay.next_for_view(end)? {
+            if event.happened() <= time {
+                replay.follow(&event);
+                if digest_of(0, &read_value(&replay)?) != digest_of(0, &state) {
+                    return Err(own_times::out_of_order(key, time, position, event.position));
+                }
+            }
+        }
+    }
     let last = if position == Position::ZERO { None } else { Some(replay.event(position)?) };
     let (time, happened) = last.map(|event| (event.time, event.happened())).unzip();
     let (service, code) = (replay.instance.name.clone(), replay.instance.service.code());
-    Ok(StateAt { service, code, key: key.clone(), version, position, time, happened, state: read_value(&replay)? })
+    Ok(StateAt { service, code, key: key.clone(), version, position, time, happened, state })
 }

@@ -74,8 +74,7 @@ fn a_personal_field_that_could_not_be_forgotten_is_not_written() {
 async fn mounted_paths_work_as_in_axum_and_a_500_is_logged_with_its_sources() {
     let (bus, data, log) = (Bus::start(), Scratch::new("routes"), Log::begin());
     let app = App::start(files(), &bus, &data, "one");
-    assert_eq!(app.ask("GET", "/tenants/a/files/b/c%20d", "").await, r#"200 "b/c d""#);
-    assert!(app.ask("GET", "/tenants/a/files/b?rest=e", "").await.starts_with("400"));
+    assert_eq!(app.ask("GET", "/tenants/a/files/b/c%20d?rest=e", "").await, r#"200 "b/c d""#);
     assert_eq!(app.ask("GET", "/tenants/a/tenant?page=2", "").await, r#"200 ["a",{"page":"2"}]"#);
     assert_eq!(app.ask("GET", "/tenants/a/tenant?tenant=b&%7Btenant%7D=c", "").await, r#"200 ["a",{"tenant":"a"}]"#);
     assert!(app.ask("GET", "/open/x", "").await.starts_with("500"));

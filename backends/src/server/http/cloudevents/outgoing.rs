@@ -136,11 +136,15 @@ pub(super) fn uri_reference(source: &str) -> String {
     let first_segment = source.split(['/', '?', '#']).next().unwrap_or_default();
     let has_stray_colon = first_segment.contains(':') && !has_scheme(source);
     let has_stray_bracket = source.contains(['[', ']']) && !source.contains("://[");
-    let has_stray_percent = source.contains('%') && uri::decoded(source).is_none();
+    let has_stray_percent = !source.split('%').skip(1).all(starts_with_two_hex_digits);
     if has_stray_colon || has_stray_bracket || has_stray_percent || source.matches('#').count() > 1 {
         return uri::encoded(source);
     }
     utf8_percent_encode(source, ESCAPED).to_string()
+}
+
+fn starts_with_two_hex_digits(text: &str) -> bool {
+    matches!(text.as_bytes(), [high, low, ..] if high.is_ascii_hexdigit() && low.is_ascii_hexdigit())
 }
 
 fn has_scheme(text: &str) -> bool {

@@ -322,6 +322,7 @@ fn any_event_of_the_log_is_a_valid_cloudevent() {
         let passed_on = read(&[("content-type", "application/cloudevents+json")], &event.to_string()).expect("is one");
         assert_eq!(passed_on[0].source, Some(Source::of(source)));
     }
+    assert_eq!(shown("/caf%E9", json!({}), Value::Null)["source"], "/caf%E9");
     let odd = json!({"subject": "", "dataschema": "order.json", "time": "2021-03-01 12:00:00z", "datacontenttype": "text/plain"});
     let event = shown("urn:shop:1", odd, json!([1]));
     assert_eq!((event.get("subject"), event.get("dataschema"), event.get("dacaposource")), (None, None, None));
