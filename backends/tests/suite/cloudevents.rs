@@ -294,11 +294,13 @@ async fn an_event_of_the_log_is_known_again_by_what_was_read_of_it() {
     let own = json!({"id": "sp", "type": "T", "key": "k", "source": "my shop", "data": 1});
     server.post("/v1/events", &own.to_string()).await;
     let read = shown(&server, 1).await;
-    assert_eq!(read["source"], "my shop");
+    assert_eq!((&read["source"], &read["dacaposource"]), (&json!("my%20shop"), &json!("my shop")));
     assert_eq!(send(&server, read.clone()).await, (200, "duplicate".to_owned(), 1));
-    let mut as_formerly_shown = read;
-    as_formerly_shown["source"] = json!("my%20shop");
-    assert_eq!(send(&server, as_formerly_shown).await, (200, "duplicate".to_owned(), 1));
+    for source in ["my shop", "my%20shop"] {
+        let mut without_original = read.clone();
+        (without_original["source"], without_original["dacaposource"]) = (json!(source), Value::Null);
+        assert_eq!(send(&server, without_original).await, (200, "duplicate".to_owned(), 1));
+    }
     server.shut_down().await;
 }
 
@@ -436,5 +438,22 @@ async fn what_the_python_sdk_sends_it_reads_again() {
     let output = asked.await.expect("does not panic").expect("can be started");
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     assert_eq!(String::from_utf8_lossy(&output.stdout).trim(), "both modes there and back");
+    server.shut_down().await;
+}
+
+#[tokio::test]
+async fn the_events_of_a_batch_are_as_unrelated_as_single_ones() {
+    let server = Server::start().await;
+    // An earlier release has stored these two with one correlation.
+    let stored = ["a", "b"].map(|id| json!({"id": id, "type": "T", "key": "/s", "source": "/s"}));
+    assert_eq!(server.post("/v1/events", &json!(stored).to_string()).await.0, 200);
+    let mut batch =
+        ["a", "b", "c", "d", "e"].map(|id| json!({"specversion": "1.0", "id": id, "source": "/s", "type": "T"}));
+    batch[4]["causationid"] = json!("d");
+    let header = "content-type: application/cloudevents-batch+json\r\n";
+    assert_eq!(exchange(&server, "POST", "/v1/events", header, &json!(batch).to_string()).await.0, 200);
+    let (_, log) = server.get("/v1/events").await;
+    let correlations: Value = (0..5).map(|index| log["events"][index]["correlation"].clone()).collect();
+    assert_eq!(correlations, json!(["a", "a", "c", "d", "d"]));
     server.shut_down().await;
 }

@@ -55,8 +55,12 @@ struct Source {
 
 impl Source {
     async fn open(server: &Server, path: &str, headers: &str) -> Self {
+        Self::open_bare(server, path, &format!("accept: text/event-stream\r\n{headers}")).await
+    }
+
+    async fn open_bare(server: &Server, path: &str, headers: &str) -> Self {
         let mut stream = TcpStream::connect(server.address).await.expect("connects");
-        let request = format!("GET {path} HTTP/1.1\r\nhost: localhost\r\naccept: text/event-stream\r\n{headers}\r\n");
+        let request = format!("GET {path} HTTP/1.1\r\nhost: localhost\r\n{headers}\r\n");
         stream.write_all(request.as_bytes()).await.expect("is sent");
         let mut source = Self { head: String::new(), lines: BufReader::new(stream).lines() };
         while let Some(line) = source.line().await.filter(|line| !line.is_empty()) {
@@ -108,6 +112,15 @@ async fn publish(server: &Server, ids: &[&str]) {
 }
 
 #[tokio::test]
+async fn the_first_data_of_a_bare_follow_is_an_event_of_the_log() {
+    let server = Server::start().await;
+    let mut source = Source::open_bare(&server, "/v1/events?follow=true", "").await;
+    assert_eq!(source.next().await.expect("is open").data, None);
+    publish(&server, &["a"]).await;
+    assert_eq!(source.event().await.1, "a");
+}
+
+#[tokio::test]
 async fn who_is_cut_off_before_the_first_event_misses_nothing() {
     let server = Server::start().await;
     publish(&server, &["a"]).await;
@@ -116,7 +129,9 @@ async fn who_is_cut_off_before_the_first_event_misses_nothing() {
         assert!(source.head.contains(header), "{header}: {}", source.head);
     }
     let first = source.next().await.expect("is open");
-    assert_eq!(first, ServerSentEvent { id: Some("1".to_owned()), retry: Some(1_000), ..ServerSentEvent::default() });
+    // It has data, since some clients drop an id without any, and a name, so that it does not reach `onmessage`.
+    let [id, event, data] = ["1", "start", r#"{"position":1}"#].map(|text| Some(text.to_owned()));
+    assert_eq!(first, ServerSentEvent { id, event, data, retry: Some(1_000) });
     drop(source);
     publish(&server, &["b"]).await;
     let mut source = Source::open(&server, "/v1/events?type=Paid", "last-event-id: 1\r\n").await;

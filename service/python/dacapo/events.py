@@ -7,12 +7,18 @@ import secrets
 import time
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
+from datetime import UTC, datetime, timedelta
 from typing import Any, NamedTuple, Self, TypeVar, cast
 
 from .data import plain, typed, with_stand_ins
 
 Frame = dict[str, Any]
 T = TypeVar("T")
+
+# A day in UTC, or a time with its zone.
+_OWN_TIME = re.compile(r"(19|[2-9]\d)\d\d-\d\d-\d\d([T ]([01]\d|2[0-3]):\d\d(?P<seconds>:\d\d(\.\d+)?)?(Z|[+-]\d\d:[0-5]\d))?", re.IGNORECASE)
+# As microseconds, a smaller number is before 1974, and more likely meant as seconds or milliseconds.
+_MICROSECONDS_MIN = 10**14
 
 NAME_BYTES_MAX = 256
 NAME_RULE = f"use 1 to {NAME_BYTES_MAX} bytes without control characters"
@@ -90,6 +96,12 @@ class Event:
         fields = (*_required_of_frame(frame), frame.get("data"), frame.get("causation"), frame.get("attributes", {}))
         return cls(*fields)
 
+    @property
+    def happened(self) -> int:
+        """Like `time`, but by the event's own time if it was imported with one. It is never after `time`, nor before 1970."""
+        own = _own_time(self.attributes.get("time", ""))
+        return self.time if own is None else max(0, min(own, self.time))
+
     def data_as(self, kind: "builtins.type[T]") -> T:
         """Its data as a dataclass, a pydantic model or another type. Raises `ValueError` if it does not fit.
 
@@ -102,6 +114,22 @@ class Event:
         """Each fold needs such a copy, and `dataclasses.replace` is slow."""
         fields = (*_required_of_event(self), data, self.causation, self.attributes)
         return Event(*fields)
+
+
+def _own_time(text: str) -> int | None:
+    """Reads the attribute `time`, which may be any text. Returns `None` for a time that an import would refuse."""
+    if text.isascii() and text.isdigit():
+        return int(text) if int(text) >= _MICROSECONDS_MIN else None
+    written = _OWN_TIME.fullmatch(text)
+    if not written:
+        return None
+    try:
+        parsed = datetime.fromisoformat(text.upper())
+    except ValueError:
+        return None
+    own = (parsed.replace(tzinfo=parsed.tzinfo or UTC) - datetime.fromtimestamp(0, UTC)) // timedelta(microseconds=1)
+    # A time before 1970 must be written in full.
+    return own if own >= 0 or written["seconds"] else None
 
 
 class Mark(NamedTuple):

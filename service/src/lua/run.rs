@@ -9,7 +9,7 @@ use std::{
     sync::Arc,
 };
 
-use dacapo_core::{CorrelationId, Data, EventType, Key, WallTime, digest::digest_of};
+use dacapo_core::{CorrelationId, Data, EventType, Key, NameError, WallTime, digest::digest_of};
 use serde_json::Value;
 
 use super::{caller::Caller, gathered::Writes, long_numbers::LongNumbers, numbers::CounterChange, value};
@@ -47,6 +47,41 @@ pub(super) enum Stop {
     Interrupt(Interrupt),
     /// The script asks to be called later.
     Later(String),
+}
+
+/// A text that cannot be a key, and the reason.
+#[derive(Debug)]
+pub(super) struct InvalidKey {
+    pub(super) text: String,
+    pub(super) why: String,
+}
+
+impl InvalidKey {
+    /// Whether a string of this JSON value carries the fault.
+    pub(super) fn is_fault_of_json(&self, value: &Value) -> bool {
+        match value {
+            Value::String(part) => self.is_fault_of(part),
+            Value::Array(items) => items.iter().any(|item| self.is_fault_of_json(item)),
+            Value::Object(fields) => fields.values().any(|field| self.is_fault_of_json(field)),
+            _ => false,
+        }
+    }
+
+    /// Whether `part` is in the text, and brings what makes it invalid.
+    pub(super) fn is_fault_of(&self, part: &str) -> bool {
+        if !self.text.contains(part) {
+            return false;
+        }
+        match Key::new(self.text.as_str()) {
+            Err(NameError::Empty { .. }) => true,
+            Err(NameError::TooLong { bytes, bytes_max, .. }) => {
+                part.len() > bytes_max || bytes - part.len() <= bytes_max
+            }
+            Err(_) => part.contains(char::is_control),
+            // The key is valid but reserved.
+            Ok(_) => part.starts_with('$') && self.text.starts_with(part),
+        }
+    }
 }
 
 /// A value that was written (`None` if it was deleted), and the line that did so.
@@ -103,6 +138,8 @@ pub(super) struct Run {
     pub(super) last_read: Option<Arc<Value>>,
     pub(super) long_numbers: LongNumbers,
     pub(super) stop: Option<Stop>,
+    /// The last text that the script gave as a key, and that cannot be one.
+    pub(super) invalid_key: Option<InvalidKey>,
     pub(super) instructions: u64,
     /// The time of the monotonic clock, in microseconds, by which the call must have ended.
     pub(super) deadline_us: Option<u64>,
@@ -135,6 +172,7 @@ impl Run {
             last_read: None,
             long_numbers: LongNumbers::default(),
             stop: None,
+            invalid_key: None,
             instructions: 0,
             deadline_us: None,
             earlier_integers: Vec::new(),

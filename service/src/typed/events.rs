@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, marker::PhantomData};
 
-use dacapo_core::{Data, Event, EventId, EventType, NewEvent, personal::FORGOTTEN};
+use dacapo_core::{Data, Event, EventId, EventType, NewEvent, WallTime, personal::FORGOTTEN};
 use serde::{Serialize, de::DeserializeOwned};
 
 use super::{Id, Variant, flaw::Flaw, forgotten, probe};
@@ -80,11 +80,16 @@ pub struct OldForm<'a, V> {
 impl<V: Events> OldForm<'_, V> {
     /// The data as a `T`, if the event has this variant's type or an alias of it, and its data fits.
     pub fn data<T: DeserializeOwned>(&self, variant: Variant<V>) -> Option<T> {
-        let Content { event_type, data, forgotten } = self.content;
+        let Content { event_type, data, forgotten, .. } = self.content;
         if !variant.types().contains(event_type) {
             return None;
         }
         data.to().ok().or_else(|| forgotten::read(data, forgotten?, Flaw::read))
+    }
+
+    /// When the event [happened](Event::happened). For an imported event, that is before the bus accepted it.
+    pub fn happened(&self) -> WallTime {
+        self.content.stored.map_or_default(Event::happened)
     }
 }
 
@@ -95,11 +100,18 @@ pub(super) struct Content<'a> {
     pub(super) data: &'a Data,
     /// The fields that hold placeholders, with commas between them.
     pub(super) forgotten: Option<&'a str>,
+    /// The whole event, unless this is a sample or is yet to be written.
+    pub(super) stored: Option<&'a Event>,
 }
 
 impl<'a> Content<'a> {
     pub(super) fn of(stored: &'a Event) -> Self {
-        Self { event_type: &stored.event_type, data: &stored.data, forgotten: stored.attributes.get(FORGOTTEN) }
+        Self {
+            event_type: &stored.event_type,
+            data: &stored.data,
+            forgotten: stored.attributes.get(FORGOTTEN),
+            stored: Some(stored),
+        }
     }
 
     /// Returns the variant's name as JSON, and the whole variant as serde writes it: `{"Name":data}`.
@@ -195,4 +207,34 @@ fn decode<V: Events>(content: Content<'_>) -> Result<V, String> {
     }
     // `Data` also reads what other languages write, such as `100.0` for a whole number.
     Data::from_text(tagged).and_then(|tagged| tagged.to()).map_err(|error| describe_error(&error))
+}
+
+#[cfg(test)]
+mod tests {
+    use dacapo_core::{Attributes, Key, Position, Version};
+
+    use super::*;
+    use crate::variant;
+
+    #[derive(Serialize, serde::Deserialize)]
+    enum AccountEvent {
+        Deposited { pence: u64, at: u64 },
+    }
+
+    impl Events for AccountEvent {
+        const PREFIX: &str = "acc-";
+
+        fn upgrade(old: &OldForm<'_, Self>) -> Option<Self> {
+            Some(Self::Deposited { pence: old.data(variant!(Self::Deposited))?, at: old.happened().0 })
+        }
+    }
+
+    #[test]
+    fn an_upgrade_sees_when_an_imported_event_happened() {
+        let attributes = Attributes::default().with("time", "1970-01-01T00:00:01Z").expect("is one");
+        let event = NewEvent::new(EventId::of("e"), EventType::of("Deposited"), Key::of("acc-1"), &5);
+        let event = event.with_attributes(attributes).accepted(Position(1), Version(1), WallTime(9_000_000));
+        let upgraded = check_form::<AccountEvent>(Content::of(&event)).expect("is read").expect("is upgraded");
+        assert_eq!(upgraded.as_str(), r#"{"pence":5,"at":1000000}"#);
+    }
 }
