@@ -162,7 +162,7 @@ async fn a_store_tells_of_unknown_calls_and_of_one_that_may_outlive_its_key() {
 #[tokio::test]
 async fn only_a_certain_response_to_the_same_idempotency_key_settles_an_unknown_call() {
     let scratch = dacapo_testkit::Scratch::new("settled-calls");
-    let store = SqliteStore::open(&scratch.join("bus.db")).expect("opens");
+    let store = SqliteStore::open(scratch.join("bus.db")).expect("opens");
     let server = Server::on(store, config(), std::sync::Arc::new(NoHooks)).await;
     let mut courier = instance(&server, "shop.pay", CALL).await;
     courier.text(json!({"kind": "ready"}).to_string()).await;

@@ -525,3 +525,16 @@ fn the_first_difference_of_two_runs_is_shown() {
         assert_eq!(browser.errors(), Vec::<String>::new());
     });
 }
+
+#[test]
+fn a_replay_without_an_operation_is_a_further_run() {
+    let scratch = Scratch::new("viewer-further");
+    let replay = ["replay", SEED, "--scenario", "bank", "--view"];
+    let trace = || std::fs::read(scratch.path().join(format!(".dacapo/runs/replay-{SEED}/trace.jsonl"))).unwrap();
+    drop(Viewer::start(scratch.path(), &replay));
+    let whole = trace();
+    drop(Viewer::start(scratch.path(), &[&replay[..], &["--without-operation", "1"]].concat()));
+    let runs = std::fs::read_dir(scratch.path().join(".dacapo/runs")).unwrap().map(|run| run.unwrap().file_name());
+    let further = runs.filter(|name| name.to_string_lossy().starts_with(&format!("replay-{SEED}-without-")));
+    assert!(further.count() == 1 && trace() == whole);
+}

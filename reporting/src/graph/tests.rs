@@ -62,8 +62,8 @@ fn part(graph: &Graph, part: usize) -> Folded {
 
 #[test]
 fn only_what_does_not_fit_is_folded() {
-    let chain = |length| graph(&(1..=length).map(|at| (at, Some(at - 1).filter(|_| at > 1))).collect::<Vec<_>>());
-    let fan = |effects| graph(&(0..=effects).map(|at| (at + 1, Some(1).filter(|_| at > 0))).collect::<Vec<_>>());
+    let chain = |length| graph(&(1..=length).map(|at| (at, (at > 1).then(|| at - 1))).collect::<Vec<_>>());
+    let fan = |effects| graph(&(0..=effects).map(|at| (at + 1, (at > 0).then_some(1))).collect::<Vec<_>>());
     let sizes = [chain(7), chain(50), chain(400), fan(8), fan(100)].map(|graph| part(&graph, 0));
     assert_eq!(sizes.map(|it| (it.drawn.len(), it.parts)), [(7, 1), (50, 1), (52, 8), (9, 1), (11, 13)]);
 }

@@ -83,7 +83,7 @@ impl Server {
 
     /// Gives it a Unix socket in this folder, which it must be allowed to write.
     pub(crate) fn listen_in(&mut self, folder: &Path) {
-        self.sockets = folder.to_owned();
+        folder.clone_into(&mut self.sockets);
         self.restart();
     }
 
