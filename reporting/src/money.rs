@@ -37,7 +37,7 @@ pub(crate) enum Way {
 pub(crate) struct Start {
     /// The account.
     pub(crate) account: String,
-    /// Not before this position (forwards), or not after it (backwards).
+    /// After this position (forwards), or before it (backwards).
     pub(crate) at: Position,
     /// The amount to trace. `None` means everything.
     pub(crate) amount: Option<u64>,
@@ -62,7 +62,7 @@ pub(crate) struct Trail {
     /// The first position that was not visited, if the search has reached its limit.
     pub(crate) stopped_at: Option<Position>,
     /// The accounts that have events from there on.
-    unread: BTreeSet<String>,
+    pub(crate) unread: BTreeSet<String>,
 }
 
 /// Traces money from `start` in the given direction. It stops when it has read `limit` events.
@@ -139,8 +139,8 @@ pub(crate) struct Whereabouts {
     pub(crate) outside: i128,
     /// What has left an account without a transfer that names a destination.
     pub(crate) unknown: i128,
-    /// What was in accounts whose later events were not read.
-    pub(crate) untraced: i128,
+    /// The amount in each account whose later events were not read.
+    pub(crate) untraced: BTreeMap<String, i128>,
 }
 
 impl Whereabouts {
@@ -162,7 +162,7 @@ impl Whereabouts {
         }
         for (account, rest) in held.into_iter().filter(|(_, rest)| *rest > 0) {
             if trail.unread.contains(account) {
-                whereabouts.untraced += rest;
+                whereabouts.untraced.insert(account.clone(), rest);
             } else {
                 whereabouts.accounts.push((account.clone(), rest));
             }

@@ -1,5 +1,7 @@
 //! `dacapo diff`: the first difference between two recorded runs.
 
+use std::path::Path;
+
 use dacapo_core::narrate;
 use dacapo_picture::{
     run::{Run, divergence},
@@ -19,11 +21,12 @@ const CONTEXT: usize = 5;
 
 /// Compares the two runs, and prints where they begin to differ.
 pub(crate) fn run(terminal: &Terminal, arguments: &DiffArguments) -> anyhow::Result<Exit> {
-    let open = |path| {
-        let path = locate(path)?;
-        Run::open(&path).map_err(|error| Usage::error(error.to_string()))
-    };
-    let (one, other) = (open(&arguments.one)?, open(&arguments.other)?);
+    let open = |path: &Path| Run::open(path).map_err(|error| Usage::error(error.to_string()));
+    let (one_path, other_path) = (locate(&arguments.one)?, locate(&arguments.other)?);
+    let (one, other) = (open(&one_path)?, open(&other_path)?);
+    if arguments.one != arguments.other && one_path.canonicalize()? == other_path.canonicalize()? {
+        return Err(same_run(arguments, &one_path));
+    }
     let at = divergence(&one.records, &other.records);
     terminal.object(
         "difference",
@@ -45,4 +48,13 @@ pub(crate) fn run(terminal: &Terminal, arguments: &DiffArguments) -> anyhow::Res
         }
     }
     Ok(Exit::Differ)
+}
+
+/// The error for two names that both mean the run at `path`.
+fn same_run(arguments: &DiffArguments, path: &Path) -> anyhow::Error {
+    let advice = match path.file_name().and_then(|name| name.to_str()?.strip_suffix("-small")) {
+        Some(bug) => format!("a bug's name means its smallest run, and {bug}-as-found that of the original plan"),
+        None => "name two different runs".to_owned(),
+    };
+    Usage::error(format!("{} and {} are the same run; {advice}", arguments.one.display(), arguments.other.display()))
 }

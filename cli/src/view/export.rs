@@ -140,6 +140,7 @@ fn render(terminal: &Terminal, path: &Path, arguments: &ExportArguments, format:
 /// Judges a store to its end, by the rules that the viewer would use.
 fn judge(terminal: &Terminal, store: &Path, arguments: &ExportArguments) -> anyhow::Result<Option<Arc<Monitor>>> {
     let Some(monitor) = open_monitor(terminal, arguments.invariants.as_deref(), Some(store))? else { return Ok(None) };
+    terminal.note("judging the whole log first, to mark what breaks a rule; a long log takes a while");
     while !monitor.status().has_caught_up {
         anyhow::ensure!(!monitor.has_died(), "cannot judge the log, since its monitor has ended");
         if let Some(error) = monitor.status().error {

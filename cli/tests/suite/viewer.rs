@@ -455,7 +455,9 @@ fn pictures_of_the_manual_are_what_their_command_makes(scratch: &Scratch) {
         .find(|name| name.ends_with("-small"))
         .expect("the smallest run is recorded");
     let bug = small.trim_end_matches("-small");
-    assert_eq!(code(&run(scratch.path(), &["diff", bug, &small])), 0, "a bug's name means its smallest run");
+    let refused = run(scratch.path(), &["diff", bug, &small]);
+    assert_eq!(code(&refused), 2, "a bug's name means its smallest run");
+    assert!(String::from_utf8_lossy(&refused.stderr).contains(&format!("{bug}-as-found")), "{refused:?}");
     for theme in ["light", "dark"] {
         let mut arguments = PICTURE.to_vec();
         arguments[1] = bug;

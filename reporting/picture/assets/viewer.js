@@ -357,20 +357,21 @@ function patch(shown, fresh) {
 }
 
 // A page that takes long is asked for less often.
-const SLOW_MS = 30_000;
+const [SLOW_MS, PAUSE_MAX_MS] = [5000, 30_000];
+const pauseAfter = (took, isWhole) => Math.max(FOLLOW_MS, Math.min(PAUSE_MAX_MS, took * 10), isWhole ? took * 3 : 0);
+const showPace = (pause) => showState(pause > SLOW_MS ? "slow" : "live");
 async function followPage(pause = FOLLOW_MS) {
   await new Promise((resolve) => setTimeout(resolve, pause));
   if (document.hidden) return followPage();
   const [began, address] = [performance.now(), location.href];
   const page = await fetched(address);
-  const isWhole = page && await search(page);
-  const took = performance.now() - began;
-  const next = Math.max(FOLLOW_MS, Math.min(SLOW_MS, took * 10), isWhole ? took * 3 : 0);
+  const isWhole = page && await search(page, isHeld);
+  const next = pauseAfter(performance.now() - began, isWhole);
   if (isWhole && !isHeld() && address === location.href) patch(one("main"), one("main", prepare(page)));
   fitPicture();
-  if (!isWhole) showState("away");
-  else if (isHeld()) showState("held");
-  else showState(next > SLOW_MS ? "slow" : "live");
+  if (page && isHeld()) showState("held");
+  else if (isWhole) showPace(next);
+  else showState("away");
   if (one(FOLLOWS)) followPage(next); else stopFollowing();
 }
 const FOLLOWS = "main[data-follows], #judging, [data-refresh]";
@@ -379,10 +380,12 @@ function stopFollowing() {
   one("#live")?.replaceChildren();
   if (one("#sign-out")) setInterval(() => document.hidden || fetched(new URL("help", import.meta.url)), 2 * FOLLOW_MS);
 }
-search(document).then(() => {
+const searchBegan = performance.now();
+search(document).then((isWhole) => {
   if (!one(FOLLOWS)) return stopFollowing();
-  showState("live");
-  followPage();
+  const pause = pauseAfter(performance.now() - searchBegan, isWhole);
+  showPace(pause);
+  followPage(pause);
 });
 
 // A branch of the rails opens and closes in its place.
@@ -401,13 +404,14 @@ document.addEventListener("click", async (event) => {
 
 // A search goes on until its page is full or the log has ended. The server reads a piece of the log for each request.
 // It completes this page, or a newer state of it, and returns whether it has come to its end.
-async function search(page) {
+async function search(page, mustStop = () => false) {
   const told = one("#searched[data-goes-on]", page);
   if (!told) return true;
   const [body, way] = [one("#rows", page), told.dataset.goesOn];
   const onwards = `nav.pages > :nth-child(${way === "next" ? 3 : 2})`;
   const lacking = () => told.dataset.rows - body.rows.length;
   while (one(".more", told) && lacking() > 0) {
+    if (mustStop()) return false;
     const more = one(".more", told);
     const advice = [...more.childNodes];
     more.replaceChildren("Searching…");

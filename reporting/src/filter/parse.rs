@@ -90,6 +90,11 @@ fn alternatives(letters: &[Letter]) -> Vec<Pattern> {
     parts.filter(|part| part.literal() != Some("")).collect()
 }
 
+/// Like [`alternatives`], but the commas of a list or an object, such as `[1,2]`, are part of one value.
+fn values_of(letters: &[Letter]) -> Vec<Pattern> {
+    if matches!(letters.first(), Some(('[' | '{', false))) { vec![pattern(letters)] } else { alternatives(letters) }
+}
+
 fn pattern(letters: &[Letter]) -> Pattern {
     Pattern { pieces: letters.split(|letter| *letter == ('*', false)).map(unquoted).collect() }
 }
@@ -117,7 +122,7 @@ fn parse_what(word: &[Letter], body: &[Letter], now: WallTime) -> Result<What, N
             return Err(NoFilter::Number(text));
         }
         // `1,000` is one text, since nobody searches for `000`.
-        let texts = if begins_with_name && is_grouped(&text) { vec![pattern(body)] } else { alternatives(body) };
+        let texts = if begins_with_name && is_grouped(&text) { vec![pattern(body)] } else { values_of(body) };
         return if texts.is_empty() { Err(empty()) } else { Ok(What::Text(texts)) };
     };
     let (name, value) = (unquoted(&body[..colon]), &body[colon + 1..]);
@@ -157,11 +162,11 @@ fn parse_payload(body: &[Letter]) -> Result<Option<What>, NoFilter> {
         return Ok(None);
     };
     let rest = &body[end + comparison.sign().len()..];
-    let values = alternatives(rest);
+    let values = values_of(rest);
     if values.is_empty() {
         return Err(NoFilter::Empty(unquoted(body)));
     }
-    if !rest.contains(&('"', false)) && is_grouped(&unquoted(rest)) {
+    if !rest.contains(&('"', false)) && may_be_one_number(comparison, &unquoted(rest)) {
         return Err(NoFilter::Grouped(unquoted(body)));
     }
     // Any text can be equal or different. Only a number can be greater or less.
@@ -177,13 +182,23 @@ pub(super) fn is_of_path(letter: char) -> bool {
     letter.is_ascii_alphanumeric() || "_.-$@".contains(letter) || !letter.is_ascii()
 }
 
-/// Returns whether `text` is digits with commas or apostrophes between them, such as `1,000`. The language does not read
-/// that as a number. In quotation marks it is a text.
-pub(super) fn is_grouped(text: &str) -> bool {
-    let is_mark = |letter| matches!(letter, ',' | '\'' | '’');
-    text.starts_with(|letter: char| letter.is_ascii_digit())
-        && text.contains(is_mark)
-        && text.chars().all(|letter| letter.is_ascii_digit() || letter == '.' || is_mark(letter))
+/// Returns whether the values of a comparison may be meant as one number, as in `=1,000` or `>12,50`. The language does
+/// not read that as a number, so it needs quotation marks.
+pub(super) fn may_be_one_number(comparison: Comparison, values: &str) -> bool {
+    is_grouped(values) || (values.contains(',') && !matches!(comparison, Comparison::Equal | Comparison::Different))
+}
+
+/// Returns whether `text` is a number in groups of three digits, such as `1,000` or `12'500.50`.
+fn is_grouped(text: &str) -> bool {
+    let is_digits = |part: &str| part.bytes().all(|byte| byte.is_ascii_digit());
+    let unsigned = text.strip_prefix('-').unwrap_or(text);
+    let (whole, fraction) = unsigned.split_once('.').unwrap_or((unsigned, ""));
+    let marks = [',', '\'', '’'];
+    let Some((first, others)) = whole.split_once(marks) else { return false };
+    (1..=3).contains(&first.len())
+        && is_digits(first)
+        && is_digits(fraction)
+        && others.split(marks).all(|group| group.len() == 3 && is_digits(group))
 }
 
 fn status(name: &Pattern) -> Result<Status, NoFilter> {

@@ -4,7 +4,7 @@ use std::fmt;
 
 use super::{
     Bound, Filter, Pattern, Status, Term, What,
-    parse::{CURLY, format_time, is_grouped, is_of_path},
+    parse::{CURLY, format_time, is_of_path, may_be_one_number},
 };
 
 impl fmt::Display for Filter {
@@ -36,8 +36,10 @@ impl fmt::Display for Term {
             What::Payload { path, comparison, values } => {
                 let is_plain = !path.starts_with('-') && path.chars().all(|it| is_of_path(it) && is_plain(it));
                 let path = if is_plain { path.clone() } else { quoted(&Pattern::exact(path)) };
-                // `=1,2` would be refused as a grouped number.
-                let values = if is_grouped(&list(values)) { quoted_list(values) } else { list(values) };
+                // `=1,200` would be refused, and `=[a,b` read as one value.
+                let plain = list(values);
+                let is_misread = may_be_one_number(*comparison, &plain) || plain.starts_with(['[', '{']);
+                let values = if is_misread { quoted_list(values) } else { plain };
                 write!(f, "{path}{}{values}", comparison.sign())
             }
             What::Text(texts) => quoted_list(texts).fmt(f),

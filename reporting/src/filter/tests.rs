@@ -101,6 +101,19 @@ fn commas_and_stars_work_in_every_term_and_every_alphabet() {
 }
 
 #[test]
+fn a_list_is_one_value_and_only_groups_of_three_digits_are_one_number() {
+    let data = r#"{"ids":[1,2],"zip":10001,"size":50,"note":"{a,b}"}"#;
+    let event = Event { data: Data::from_text(data).expect("is JSON"), ..event() };
+    let matches = |text: &str| filter(text).matches(&event, &EventOutcomes::default());
+    for text in ["ids=[1,2]", "ids=[1,*]", "[1,2]", "note={a,b}", "10001,20002", "zip=10001,10002", "size=12,50"] {
+        assert!(matches(text), "{text}");
+    }
+    for text in ["ids!=[1,2]", "ids=[1,3]", "[1,3]", "{a,c}", "10,001", "zip=10002,10003"] {
+        assert!(!matches(text), "{text}");
+    }
+}
+
+#[test]
 fn numbers_are_compared_to_the_last_digit() {
     let data = r#"{"n":9007199254740993,"long":12345678901234567890123,"e":1.0E10,"cut":"Ann \ud83d"}"#;
     let event = Event { data: Data::from_text(data).expect("its grammar is right"), ..event() };
@@ -181,7 +194,7 @@ fn what_is_no_filter_is_told_why() {
     assert!(error("\"open").contains("closing quotation mark is missing"));
     assert!(error("status:fine").contains("completed, redelivered"));
     assert!(error("pence>much").contains("does not compare with a number"));
-    for grouped in ["pence=1,000", "pence=12,50", "pence!=1'000"] {
+    for grouped in ["pence=1,000", "pence=-12,500.50", "pence>12,50", "pence!=1'000"] {
         assert!(error(grouped).contains("does not compare with a number"), "{grouped}");
     }
     for apart in ["pence > 1000", "pence >1000", "pence != 5", "pence = 5"] {

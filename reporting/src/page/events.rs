@@ -64,18 +64,37 @@ pub fn show(context: &mut PageContext<'_>, ask: &Ask) -> Result<Html, PageError>
 }
 
 /// Returns a piece of the file of all matches, the oldest first. The reply names the request for the next piece.
+/// That request has the id of the event at which this piece ends, so that it fails if the log is replaced meanwhile.
 pub(crate) fn download(context: &mut PageContext<'_>, ask: &Ask) -> Result<Reply, PageError> {
     let filter = context.filter(ask.get("q").unwrap_or_default())?;
-    let anchor = position(ask, "after")?.map_or(Anchor::Oldest, Anchor::After);
-    let mut found = context.log.page(&filter, anchor, PAGE_EVENTS_MAX - 1)?;
+    if let Some(beyond) = context.log.beyond_end(&filter)? {
+        return Err(PageError::Asked(beyond.to_string()));
+    }
+    let after = position(ask, "after")?;
+    let mut found = context.log.page(&filter, after.map_or(Anchor::Oldest, Anchor::After), PAGE_EVENTS_MAX - 1)?;
     found.events.reverse();
-    let rest = found.newer.map(|after| {
-        let mut rest = ask.clone();
-        rest.parameters.retain(|(name, _)| name != "after");
-        rest.parameters.push(("after".to_owned(), after.to_string()));
-        rest
-    });
+    let rest = found.newer.map(|end| next_piece(context, ask, end)).transpose()?;
+    // This comes last, so that it also notices a restore during the reading of this piece.
+    if let Some((after, id)) = after.zip(ask.get("after-id"))
+        && context.log.at(after)?.is_none_or(|event| event.id.as_str() != id)
+    {
+        return Err(replaced());
+    }
     Ok(Reply { rest, ..Reply::of(Kind::JsonLines, lines::events(&found.events)) })
+}
+
+/// Returns the request for the piece of a download that follows position `end`.
+fn next_piece(context: &mut PageContext<'_>, ask: &Ask, end: Position) -> Result<Ask, PageError> {
+    let last = context.log.at(end)?.ok_or_else(replaced)?;
+    let mut rest = ask.clone();
+    rest.parameters.retain(|(name, _)| name != "after" && name != "after-id");
+    rest.parameters.push(("after".to_owned(), end.to_string()));
+    rest.parameters.push(("after-id".to_owned(), last.id.as_str().to_owned()));
+    Ok(rest)
+}
+
+fn replaced() -> PageError {
+    PageError::Missing("the log was replaced during the download, as by a restore; download it again".to_owned())
 }
 
 /// Reads from the URL where the page begins.

@@ -120,15 +120,17 @@ fn trace<'a>(context: &mut PageContext<'_>, declared: &'a Declared, ask: &Ask) -
         }
     } else if let Some(account) = ask.get("account").map(str::trim) {
         let at = position(ask, "at")?;
-        // By default, the whole log is traced.
-        let at = at.unwrap_or(if direction == Way::Forwards { Position::ZERO } else { Position(u64::MAX >> 1) });
+        // By default, the whole log is traced. The event at the given position is included.
+        let at = Position(match direction {
+            Way::Forwards => at.map_or(0, |at| at.0.saturating_sub(1)),
+            Way::Backwards => at.map_or(u64::MAX, |at| at.0.saturating_add(1)).min(u64::MAX >> 1),
+        });
         let account = account.strip_prefix(declared.account_key.as_str()).unwrap_or(account).to_owned();
         let head = declared.key(&account).map(|key| context.log.key(&key, Version::ZERO, 1)).transpose()?;
         if head.is_none_or(|(_, head)| head == Version::ZERO) {
             return Err(PageError::Missing(format!("there is no account {account:?} in this log; check its name")));
         }
         trace.start = Some(Start { account, at, amount: None });
-        trace.about = html! { @if direction == Way::Forwards { "All that left this account. " } };
     } else if let Some(findings) = ask.get("forged").and_then(|_| context.log.scan().findings()) {
         payments = events_at(context, findings.payments.iter().take(TRACED_MAX).map(|forged| forged.position))?;
         trace.way = Way::Forwards;
@@ -144,9 +146,24 @@ fn trace<'a>(context: &mut PageContext<'_>, declared: &'a Declared, ask: &Ask) -
         Some(start) => money::follow(context.log, declared, start, direction, read_limit(ask))?,
         None => money::follow_payments(context.log, declared, &payments, read_limit(ask))?,
     };
+    if let Some(start) = trace.start.as_ref().filter(|start| direction == Way::Forwards && start.amount.is_none()) {
+        trace.about = extent(start, &trace.trail);
+    }
     let moved: Vec<_> = trace.trail.moves.iter().map(|one| Arc::clone(&one.event)).collect();
     trace.forged = forgery::among(context.log, declared, &moved)?;
     Ok(Some(trace))
+}
+
+/// Says which part of an account's payments a trail covers.
+fn extent(start: &Start, trail: &Trail) -> Html {
+    html! {
+        @if start.at == Position::ZERO && trail.stopped_at.is_none() { "All that left this account. " }
+        @else {
+            "What left this account from position " (start.at.0 + 1) " to "
+            @match trail.stopped_at { Some(stop) => { "just before position " (stop) }, None => "the end of the log", }
+            ". "
+        }
+    }
 }
 
 /// Renders the start page: the forged payments, and the largest of the newest ones.

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use dacapo_core::Position;
 use dacapo_picture::{declared::Declared, frame::zoomable, words::count};
 use maud::{Html, html};
 
@@ -41,18 +42,17 @@ impl Trace<'_> {
     pub(super) fn render(&self, pages: Pages<'_>, further: Option<&str>) -> Html {
         let Self { declared, start, trail, .. } = self;
         let is_forwards = self.way == Way::Forwards;
+        let whereabouts = Whereabouts::of(declared, start.as_ref(), trail);
         html! {
             h1 {
                 @if is_forwards { "Where the money went" } @else { "Where the money came from" }
                 @if let Some(start) = start { " " span.faint.mono { (start.account) } }
             }
-            @if is_forwards { (summary(declared, start.as_ref(), &Whereabouts::of(declared, start.as_ref(), trail))) }
-            @if let Some(position) = trail.stopped_at { p.alert #stopped {
+            @if is_forwards { (summary(declared, start.as_ref(), &whereabouts)) }
+            @if let Some(position) = trail.stopped_at { div.alert #stopped {
                 "The trace has stopped at position " (position) ". " @if is_forwards { "Later" } @else { "Earlier" } " transfers are not shown. "
-                @match further {
-                    Some(link) => a href=(link) { "Go on" },
-                    None => "To go on, trace an account from that position.",
-                }
+                @if let Some(link) = further { a href=(link) { "Go on" } }
+                (self.loose_ends(pages, &whereabouts, position))
             } }
             (self.forgery_warning(pages))
             div {
@@ -64,6 +64,27 @@ impl Trace<'_> {
                 (zoomable("Accounts and the money moved between them", &self.picture(pages)))
                 (self.table(pages))
             }
+        }
+    }
+
+    /// Lists the accounts at which a stopped trace ends. Each links to its own trace from the position of the stop.
+    fn loose_ends(&self, pages: Pages<'_>, whereabouts: &Whereabouts, stop: Position) -> Html {
+        let is_backwards = self.way == Way::Backwards;
+        // All later payments of this account belong to the trace, even if it holds no traced money.
+        let origin = self.start.as_ref().filter(|start| start.amount.is_none()).map(|start| &start.account);
+        let is_open =
+            |account: &&String| is_backwards || origin == Some(*account) || whereabouts.untraced.contains_key(*account);
+        let accounts: Vec<&String> = self.trail.unread.iter().filter(is_open).collect();
+        let way = if is_backwards { "backwards" } else { "forwards" };
+        let link = |account: &str| Some(format!("{}&way={way}&at={stop}", pages?.trace_link("account", account)));
+        html! {
+            @if !accounts.is_empty() { details open[accounts.len() <= NAMED_MAX] {
+                summary { (count(accounts.len() as u64, "account", "accounts")) " to trace from that position" }
+                ul { @for account in &accounts { li {
+                    a.mono href=[link(account)] { (account) }
+                    @if let Some(amount) = whereabouts.untraced.get(*account) { ": " (self.declared.shown(*amount)) " not traced" }
+                } } }
+            } }
         }
     }
 
@@ -196,7 +217,7 @@ fn summary(declared: &Declared, start: Option<&Start>, whereabouts: &Whereabouts
         (others.iter().map(|(_, rest)| rest).sum(), format!("is with {other_accounts}")),
         (*outside, "left the bank".to_owned()),
         (*unknown, "went to an unknown recipient".to_owned()),
-        (*untraced, "is not traced to its end".to_owned()),
+        (untraced.values().sum(), "is not traced to its end".to_owned()),
     ]);
     let parts: Vec<String> = places
         .filter(|(amount, _)| *amount > 0)

@@ -114,6 +114,56 @@ proptest! {
 }
 
 #[test]
+fn a_stopped_trace_says_its_extent_and_its_links_lead_to_each_later_payment_once() {
+    let scratch = Scratch::new("trace-goes-on");
+    let mut book = Book::new(&scratch.path("bank.db"));
+    for _ in 0..120 {
+        let order = json!({"from": "a", "to": "b", "pence": 1});
+        let cause = Some(book.event(0, "AcceptedTransaction", "trans", "t", None, &order));
+        for (event_type, key) in [("ConfirmedDebit", "acc-a"), ("ConfirmedCredit", "acc-b")] {
+            book.event(0, event_type, key, "t", cause, &json!({"why": "transfer", "pence": 1}));
+        }
+    }
+    book.commit();
+    let mut site = site(&scratch.path("bank.db"));
+    let rows = |body: &str| body.split("<tr id=\"e").skip(1).map(|row| positions(row)[0]).collect::<Vec<_>>();
+    let whole = page(&mut site, "/trace-money?account=a");
+    assert!(whole.contains("All that left this account") && rows(&whole).len() == 120, "{whole}");
+    for limit in [100, 101] {
+        let first = page(&mut site, &format!("/trace-money?account=a&read={limit}"));
+        assert!(first.contains("What left this account from position 1 to just before position "), "{first}");
+        assert!(first.contains(&format!(">b</a>: {} pence not traced", rows(&first).len())), "{first}");
+        let onwards = links(&first).into_iter().find(|link| link.contains("account=a&way=")).expect("is offered");
+        let second = page(&mut site, &onwards);
+        assert!(second.contains(" to the end of the log") && !second.contains("All that left"), "{second}");
+        assert_eq!([rows(&first), rows(&second)].concat(), rows(&whole));
+    }
+    // The last debit is at this position.
+    assert_eq!(rows(&page(&mut site, "/trace-money?account=a&at=359")), [358]);
+}
+
+#[test]
+fn a_download_fails_if_the_log_is_replaced_or_ends_before_its_filter() {
+    let scratch = Scratch::new("replaced-download");
+    let [mut whole, mut restored] = [("whole.db", 1_200), ("restored.db", 10)].map(|(name, events)| {
+        let mut book = Book::new(&scratch.path(name));
+        for _ in 0..events {
+            book.event(0, "Noted", "k", "t", None, &json!({}));
+        }
+        book.commit();
+        site(&scratch.path(name))
+    });
+    let first = get(&mut whole, "/events?as=jsonl");
+    let rest = first.rest.expect("has a second piece");
+    assert_eq!(first.body.lines().count() + whole.answer(&rest).body.lines().count(), 1_200);
+    assert_eq!(restored.answer(&rest).status, 404);
+    assert_eq!(get(&mut restored, "/events?as=jsonl&after=5&after-id=e-5").status, 200);
+    assert_eq!(get(&mut restored, "/events?as=jsonl&after=5&after-id=lost").status, 404);
+    let beyond = get(&mut restored, "/events?q=after:99999&as=jsonl");
+    assert!(beyond.status == 400 && beyond.body.contains("never had position 99999"), "{beyond:?}");
+}
+
+#[test]
 fn an_unknown_account_is_not_traced() {
     let scratch = Scratch::new("unknown-account");
     let _book = small_bank(&scratch.path("bank.db"));
