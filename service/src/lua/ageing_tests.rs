@@ -299,8 +299,7 @@ fn a_store_without_the_states_of_linked_keys_is_followed_again_and_keeps_what_li
         let open = || script(fold, "1", false).kept_at(&StateAt::Sqlite(path.clone()), "shop-1", None).unwrap();
         open().follow(&event("Unheard", "k", 1, 1));
         assert_eq!(open().gathered().position(), Position(1));
-        let as_older =
-            "DELETE FROM state WHERE key = char(2) || 'has states'; INSERT INTO live (key, value) VALUES ('seen', '7')";
+        let as_older = "DELETE FROM state WHERE key = char(2) || 'linked with states'; INSERT INTO live (key, value) VALUES ('seen', '7')";
         rusqlite::Connection::open(&path).unwrap().execute_batch(as_older).unwrap();
         for _ in 0..2 {
             let service = open();

@@ -51,8 +51,8 @@ pub(super) fn is_hidden(name: &str) -> bool {
 /// The hidden value that says up to which position [linked keys](super::refolding) are marked.
 pub(super) const MARKED_UNTIL: &str = "\u{2}marked until";
 
-/// The hidden value that says that the states of linked keys have been recorded since the first event.
-const HAS_STATES: &str = "\u{2}has states";
+/// A further mark, which comes with those of a release that also records the states of linked keys.
+const HAS_STATES: &str = "\u{2}linked with states";
 
 /// The prefix of the names of the marks of linked keys.
 pub(super) const LINKED: &str = "\u{2}linked ";
@@ -268,9 +268,6 @@ impl GatheredView {
             self.recent.push_back(Recent { position: event.position, event, before, lacks_values: !keep_old });
         }
         self.tables.set_version(event.key.clone(), event.version);
-        if self.position == Position::ZERO {
-            change.values.push((HAS_STATES.to_owned(), Some(Arc::new(Value::Bool(true)))));
-        }
         self.position = event.position;
         if !self.lacks_marks {
             change.values.push((MARKED_UNTIL.to_owned(), Some(Arc::new(event.position.0.into()))));
@@ -284,7 +281,7 @@ impl GatheredView {
         if !self.lacks_marks && !self.tables.is_in_memory(&mark) {
             let value = Some(Arc::new(Value::Bool(true)));
             self.tables.set(mark.clone(), value.clone());
-            change.values.push((mark, value));
+            change.values.extend([(HAS_STATES.to_owned(), value.clone()), (mark, value)]);
         }
     }
 

@@ -47,7 +47,7 @@ fn a_wrong_address_is_explained_and_not_quoted() {
         ("postgres://a,b,c?port=1,2", "one port for each host"),
         ("postgres://?host=a:1&host=b:2", "host=NAME and port=PORT"),
         ("postgres://?host=%40a", "abstract socket"),
-        ("postgres://a?target_session_attrs=standby", "target_session_attrs demands"),
+        ("postgres://a?target_session_attrs=standby", "PGTARGETSESSIONATTRS) demands"),
         ("jdbc:postgresql://a/shop?ssl=", "ssl demands"),
         ("postgresql+psycopg://a,b:2/shop", "give each its port"),
         ("postgresql+psycopg:///shop?host=a:1&port=2", "in one place"),
