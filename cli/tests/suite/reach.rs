@@ -366,7 +366,7 @@ fn a_pass_names_a_route_whose_shared_key_no_two_ids_have_raced_for() {
             "local function book(n, at)
                return {{ service = 'shop', path = '/parcels/p' .. n .. '/book', body = {{ slot = 's1' }}, customer = n, at = at }}
              end
-             bus:workload(function() return {{ book(0, 1), book(1, {second_at}), {{ service = 'shop', path = '/parcels/p0', at = 1, customer = 2 }} }} end)"
+             bus:workload(function() return {{ book(0, 1), book(1, {second_at}), {{ service = 'shop', path = '/parcels/p0', at = 5 }} }} end)"
         );
         printed(&project(name, SEATS, &workload), "sim --seeds 2 --profile calm --strict", 0)
     };

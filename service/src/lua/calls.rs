@@ -186,7 +186,12 @@ impl LuaService {
             Ok((response, if commits { Intent::of(&run) } else { Intent::default() }))
         };
         let cause = if is_command { Cause::Command } else { Cause::Query };
-        self.call_reading(cause, context, call, |(_, intent), key| intent.reads.contains(key.as_str()))
+        let (response, intent) =
+            self.call_reading(cause, context, call, |(_, intent), key| intent.reads.contains(key.as_str()))?;
+        if intent.sends.is_empty() {
+            self.check_unknown_names(&intent.reads, context)?;
+        }
+        Ok((response, intent))
     }
 
     /// Calls a route or a timer.

@@ -210,6 +210,26 @@ impl LuaService {
         Ok(())
     }
 
+    /// A name without events may be foreign, which the view learns only at its first write. So if such a name was read beside
+    /// states, the view must be as new as those.
+    pub(super) fn check_unknown_names(
+        &self,
+        names: &BTreeSet<String>,
+        context: &mut ScriptContext<'_>,
+    ) -> Result<(), Interrupt> {
+        let keys: Vec<Key> = names.iter().filter_map(|name| Key::new(name.as_str()).ok()).collect();
+        let has_no_events = |key: &Key| context.state_at(key, Version::default()).is_some();
+        if keys.len() > 1 && self.can_read_view(context) && keys.iter().any(has_no_events) {
+            context.viewed_values();
+            for key in &keys {
+                if context.peek(key, Version::default()).is_some() {
+                    self.checked_version(key, context)?;
+                }
+            }
+        }
+        Ok(())
+    }
+
     /// Counts the view's values of these keys as read. The view passes over an event whose rebuild handler fails, but then
     /// links its key. So only the state of a linked key is needed, to tell whether its value is usable.
     fn check_viewed(&self, keys: BTreeSet<Key>, context: &mut ScriptContext<'_>) -> Result<(), Interrupt> {

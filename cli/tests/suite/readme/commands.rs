@@ -19,7 +19,7 @@ const ANY: &str = "127.0.0.1:0";
 
 const CAMPAIGN: &str = "cargo run --features as-tested -- sim bank --seeds 10";
 const FAILURE: &str = "dacapo sim";
-const REPLAY: &str = "dacapo replay bug-baff98a6";
+const REPLAY: &str = "dacapo replay bug-74a19045";
 const SERVE: &str = "dacapo serve --db bus.db";
 const SERVICE: &str = "dacapo service services/orders.lua --listen 127.0.0.1:8080";
 const BACKUP: &str = "dacapo backup --follow --bus http://127.0.0.1:7171 -o backup.db";
