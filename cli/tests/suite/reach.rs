@@ -366,7 +366,8 @@ fn a_pass_names_a_route_whose_shared_key_no_two_ids_have_raced_for() {
             "local function book(n, at)
                return {{ service = 'shop', path = '/parcels/p' .. n .. '/book', body = {{ slot = 's1' }}, customer = n, at = at }}
              end
-             bus:workload(function() return {{ book(0, 1), book(1, {second_at}), {{ service = 'shop', path = '/parcels/p0', at = 5 }} }} end)"
+             local function make(n) return {{ service = 'shop', path = '/parcels/p' .. n, customer = n, at = 0.5 }} end
+             bus:workload(function() return {{ book(0, 1), book(1, {second_at}), make(0), make(1) }} end)"
         );
         printed(&project(name, SEATS, &workload), "sim --seeds 2 --profile calm --strict", 0)
     };
