@@ -108,7 +108,7 @@ pub(super) fn draw_all(
         sequence.fill_pools();
         let room = shape.operations - operations.len();
         if let Some(story) = stories.next(operations.len()) {
-            sequence.tell(&catalogue.stories[story])?;
+            sequence.follow_story(&catalogue.stories[story])?;
             stories.count(sequence.steps.len());
         } else {
             sequence.grow(room)?;

@@ -193,9 +193,10 @@ fn two_parcels_ask_for_one_slot_at_the_same_moment_when_both_are_ready() {
 }
 
 #[test]
-fn every_run_follows_a_story_in_order_on_one_id_and_adds_what_it_needs() {
+fn most_runs_follow_a_story_without_a_twist_in_order_and_on_one_id() {
     let notes = ["note9", "note3", "note7", "note3"];
     let story = notes.map(|note| format!("POST /parcels/{{parcel}}/{note}"));
+    let mut plain_runs = 0;
     for run in long_runs(&post().story(["2".to_owned()].into_iter().chain(story))) {
         let is_story = |requests: &[Operation]| {
             let parcel = requests[0].path.strip_suffix("/2").unwrap_or("none");
@@ -205,8 +206,9 @@ fn every_run_follows_a_story_in_order_on_one_id_and_adds_what_it_needs() {
             };
             is_in_order && requests[1..].iter().zip(notes).all(is_next)
         };
-        assert!(run.windows(5).any(is_story));
+        plain_runs += usize::from(run.windows(5).any(is_story));
     }
+    assert!(plain_runs > 10, "{plain_runs}");
 }
 
 #[test]

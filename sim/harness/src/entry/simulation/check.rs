@@ -154,7 +154,7 @@ impl Check<'_> {
         if plan.operations.iter().any(|operation| operation.id >= INSPECTIONS_FROM) {
             return Err(SetupError::TooManyOperations { seed, operations: plan.operations.len() });
         }
-        let cast = Cast::of(self.runner.scenario(), self.profile.customers);
+        let cast = Cast::of(self.runner.scenario(), plan.settings.customers);
         for operation in &plan.operations {
             let asks_bus = self.runner.scenario().has_programs_on_bus()
                 && operation.service.as_str() == crate::basics::cast::bus().as_str();

@@ -62,7 +62,7 @@ impl Sequence<'_> {
             if self.draw.chance(JOURNEY)
                 && let Some(journey) = self.journey()
             {
-                return self.tell(&journey);
+                return self.follow_story(&journey);
             }
         }
         // A tour that is always cut short would never reach the last actions.

@@ -88,7 +88,7 @@ const TWIST_KINDS: [Twist; 6] =
 
 impl Sequence<'_> {
     /// Adds the requests of a story, and its twists.
-    pub(super) fn tell(&mut self, story: &[usize]) -> Result<(), String> {
+    pub(super) fn follow_story(&mut self, story: &[usize]) -> Result<(), String> {
         let contested: Vec<usize> = (0..story.len()).filter(|at| self.catalogue.can_be_contested(story[*at])).collect();
         if !contested.is_empty() && self.draw.chance(CONTEST) {
             let place = *self.draw.pick(&contested);
