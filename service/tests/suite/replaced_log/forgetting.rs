@@ -116,7 +116,9 @@ fn so_it_is_if_a_release_without_marks_has_followed_a_part_of_it() {
     let as_older = "UPDATE state SET value = '3' WHERE key LIKE '%marked until'";
     assert_eq!(rusqlite::Connection::open(file.path()).and_then(|it| it.execute(as_older, [])), Ok(1));
     forget(&mut log, "ann");
-    assert_eq!(begin(&file, log).followed, [0]);
+    // It begins again when it opens such a store, and once more when it hears of the forgetting.
+    assert_eq!(begin(&file, log).followed, [0, 0]);
+    assert!(!holds(&file, "Lovelace"));
 }
 
 #[test]
