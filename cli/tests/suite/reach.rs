@@ -131,6 +131,38 @@ fn a_listener_with_its_own_key_and_a_refusal_with_a_gathered_value_read_at_one_p
 }
 
 #[test]
+fn a_decision_reads_at_one_position_when_a_name_gets_its_first_write_from_another_key() {
+    let service = "bus:register('shop')
+        bus:add_rebuild_handler('Moved', function(_, key, _, data)
+          redis:set(key, data.n)
+          if data.copy then redis:set(data.copy, data.n) end
+        end)
+        local function audit(id)
+          local sum = (redis:get('a' .. id) or 0) + (redis:get('copy' .. id) or 0)
+          bus:send('Audited', 'audits', true, nil, { sum = sum })
+        end
+        bus:add_event_listener('AuditDue', function(_, _, _, data) audit(data.id) end)
+        bus:add_route('/audits/{id}', POST, function(_, _, args) audit(args.id) return 200 end)
+        bus:add_route('/moves/{id}', POST, function(_, _, args)
+          bus:send('AuditDue', 'due' .. args.id, true, nil, { id = args.id })
+          bus:send('Moved', 'a' .. args.id, true, nil, { n = -1 })
+          bus:send('Moved', 'b' .. args.id, true, nil, { n = 1, copy = 'copy' .. args.id })
+          return 200
+        end)";
+    let workload = "bus:workload(function()
+          local all = {}
+          for id = 1, 30 do
+            all[#all + 1] = { service = 'shop', method = 'POST', path = '/moves/' .. id, customer = 0, at = id / 8 }
+            local at = id / 8 + math.random() * 0.02
+            all[#all + 1] = { service = 'shop', method = 'POST', path = '/audits/' .. id, customer = 1, at = at }
+          end
+          return all
+        end)
+        bus:invariant('sum_is_zero', function(event) return event.type ~= 'Audited' or event.data.sum == 0 end)";
+    printed(&project("reach-first-write", service, workload), "sim --seeds 4 --lasting 4s --no-shrink", 0);
+}
+
+#[test]
 fn a_campaign_that_lacks_a_fault_of_the_bus_makes_up_for_its_light_seeds() {
     let service = "bus:register('shop')
         bus:add_route('/often', POST, function() bus:send('Done', 'all', true, nil, {}) return 200 end)

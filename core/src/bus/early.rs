@@ -3,11 +3,13 @@
 //! An event in a lane is always durable. Its delivery also depends on who owns the lane, on the completion of the events
 //! before it, and on the frames sent to its instance. It is sent at once if none of these waits for a commit. Completions by
 //! the same owner are exempt: if those are lost, the bus has stopped, and the delivery's token is void too.
+//!
+//! The page that brings a durable commit to a stream goes early as well, since decisions wait for the views that it feeds.
 
 use std::collections::BTreeSet;
 
 use super::{
-    Bus,
+    Bus, ConnId, Output,
     service::{Instance, Lane},
 };
 use crate::{
@@ -15,7 +17,7 @@ use crate::{
     planted::Bug,
     store::{Commit, Ended, LaneChange},
     unordered::Unordered,
-    wire::FromBus,
+    wire::{Events, FromBus},
 };
 
 /// Bytes of a connection's send queue to allow for each completion that is not durable: all their answers come at once.
@@ -92,13 +94,39 @@ impl Bus {
         self.group_commit.undurable().any(|(commit, concerns)| concerns.blocks(commit, &lane, epoch)).then_some(barrier)
     }
 
+    /// Sends pages of streams that hold only durable events. Each keeps its place behind earlier frames of its stream.
+    pub(super) fn send_durable_pages(&mut self, pages: Vec<(ConnId, Events)>) {
+        if pages.is_empty() {
+            return;
+        }
+        let held = self.outbox.held.iter().filter_map(|(_, output)| match output {
+            Output::Send { conn, frame: FromBus::Events(page) } => Some((*conn, page.request)),
+            _ => None,
+        });
+        let held: BTreeSet<(ConnId, u64)> = held.collect();
+        for (conn, page) in pages {
+            if self.is_clear(conn) && !held.contains(&(conn, page.request)) {
+                let frame = self.without_forgotten(page.into());
+                self.outbox.push_now(Output::Send { conn, frame });
+            } else {
+                self.send(conn, page);
+            }
+        }
+    }
+
+    fn is_released(&self, barrier: Option<u64>) -> bool {
+        barrier.is_none_or(|sequence| sequence <= self.knowledge.durable_sequence)
+    }
+
+    /// Whether a connection has asked for early frames, and all that waits on it may be overtaken.
+    fn is_clear(&self, conn: ConnId) -> bool {
+        self.conns.get(&conn).is_some_and(|conn| conn.capabilities.early && self.is_released(conn.barrier))
+    }
+
     fn may_go_early(&self, lane: &Lane, owner: &Instance) -> bool {
         let limits = &self.config.limits;
-        let is_released =
-            |barrier: Option<u64>| barrier.is_none_or(|sequence| sequence <= self.knowledge.durable_sequence);
-        let conn = owner.conn.and_then(|conn| self.conns.get(&conn));
-        let is_conn_clear = conn.is_some_and(|conn| conn.capabilities.early && is_released(conn.barrier));
-        let are_earlier_sent = lane.open.back().is_none_or(|last| is_released(last.held_by));
+        let is_conn_clear = owner.conn.is_some_and(|conn| self.is_clear(conn));
+        let are_earlier_sent = lane.open.back().is_none_or(|last| self.is_released(last.held_by));
         let is_first_attempt = lane.pending.get(lane.open.len()).is_some_and(|next| next.attempts == 0);
         // Without this limit, a stalled disk would let a whole backlog pile up, and a crash would repeat all of it.
         let ahead_max = limits.commit_events_max.min(limits.send_queue_bytes_max / BYTES_PER_ANSWER);

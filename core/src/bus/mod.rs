@@ -442,8 +442,9 @@ impl Bus {
         if !commit.events.is_empty() {
             self.key_timers.on_committed(&commit);
             self.note_expiry(&commit);
-            self.feed_commit(&commit, &before, durable_before);
+            // Streams go first, so that a handler finds its event in the view of its instance.
             self.stream_commit(&commit, durable_before);
+            self.feed_commit(&commit, &before, durable_before);
         }
         self.append_apart();
         if self.config.record {

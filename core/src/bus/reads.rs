@@ -334,9 +334,7 @@ impl Bus {
         if fell_behind {
             self.mark(marks::STREAM_FELL_BEHIND);
         }
-        for (conn, frame) in frames {
-            self.send(conn, frame);
-        }
+        self.send_durable_pages(frames);
         for (conn, request) in behind {
             self.advance_stream(conn, request);
         }

@@ -186,12 +186,7 @@ impl LuaService {
             Ok((response, if commits { Intent::of(&run) } else { Intent::default() }))
         };
         let cause = if is_command { Cause::Command } else { Cause::Query };
-        let (response, intent) =
-            self.call_reading(cause, context, call, |(_, intent), key| intent.reads.contains(key.as_str()))?;
-        if intent.sends.is_empty() {
-            self.check_unknown_names(&intent.reads, context)?;
-        }
-        Ok((response, intent))
+        self.call_reading(cause, context, call, |(_, intent), key| intent.reads.contains(key.as_str()))
     }
 
     /// Calls a route or a timer.

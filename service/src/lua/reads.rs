@@ -6,6 +6,8 @@
 //! * A call never stops at a missing state. It goes on with the view's value, so that one void run finds all that it lacks.
 //! * If all its keys are guarded, or there is only one, their states count. The bus or the instance confirms them.
 //! * Otherwise the view counts, since it has all keys at one position. That needs no state, however many keys there are.
+//! * The view learns that a name is foreign only at its first write by another key. So states that count together, or with
+//!   the version of another key, must not be newer than the view.
 //! * Only the view shows other keys to a rebuild handler. Where that changes a key's value, the view has the state's too.
 
 use std::{collections::BTreeSet, sync::Arc};
@@ -76,7 +78,11 @@ impl LuaService {
         if matches!(result, Err(Interrupt::Unread(_) | Interrupt::Behind)) {
             return result;
         }
-        if !reads.are_several() || !self.can_read_view(context) || reads.keys.iter().all(|it| is_guarded(&result, it)) {
+        let needs_view = reads.are_several() && self.can_read_view(context);
+        if needs_view {
+            context.viewed_values();
+        }
+        if !needs_view || reads.keys.iter().all(|it| is_guarded(&result, it)) {
             if let Cause::Event(event, Some(_)) = cause {
                 // The listener has that state already, and later events would only make it late.
                 reads.keys.remove(&event.key);
@@ -87,10 +93,9 @@ impl LuaService {
             reads = Reads { is_at_view: true, ..Reads::default() };
             result = call(&mut |name| self.read(cause, &mut reads, name, context));
         }
-        match cause {
-            // A failure is final, so it must not be due to a view that is behind.
-            Cause::Event(event, _) if result.is_ok() => context.must_have_seen(event.position),
-            _ => context.require_current_view()?,
+        // A listener's failure is final, so it must not be due to a view that is behind.
+        if !matches!(cause, Cause::Event(..)) || result.is_err() {
+            context.require_current_view()?;
         }
         context.reads_at_view();
         let (guarded, unguarded): (BTreeSet<Key>, _) = reads.keys.into_iter().partition(|it| is_guarded(&result, it));
@@ -98,7 +103,7 @@ impl LuaService {
         self.require_states(&guarded, context).and(checked).and(result)
     }
 
-    fn can_read_view(&self, context: &ScriptContext<'_>) -> bool {
+    pub(super) fn can_read_view(&self, context: &ScriptContext<'_>) -> bool {
         !self.vm.registered.rebuilds.is_empty() && !context.is_historical() && !context.planted().is(Bug::TornRead)
     }
 
@@ -114,6 +119,11 @@ impl LuaService {
             return self.read_events(key, context);
         }
         context.viewing();
+        if let Cause::Event(event, _) = cause
+            && self.can_read_view(context)
+        {
+            context.must_have_seen(event.position);
+        }
         self.require_complete(name, context)?;
         if let Some(pattern) = name.strip_prefix(KEYS_OF) {
             if self.can_read_view(context) {
@@ -148,7 +158,11 @@ impl LuaService {
             }
             shown = Some(&visible.own);
         }
-        let Ok(key) = Key::new(name.to_owned()) else { return Ok(None) };
+        let Ok(key) = Key::new(name.to_owned()) else {
+            // It has no events of its own, so it can only become foreign.
+            reads.has_gathered = true;
+            return Ok(None);
+        };
         let version = self.gathered().version(&key);
         let (at_view, current) = (context.state_at(&key, version), context.peek(&key, version));
         reads.keys.insert(key);
@@ -205,26 +219,6 @@ impl LuaService {
             state.require_usable(key)?;
             if self.can_read_view(context) {
                 self.checked_version(key, context)?;
-            }
-        }
-        Ok(())
-    }
-
-    /// A name without events may be foreign, which the view learns only at its first write. So if such a name was read beside
-    /// states, the view must be as new as those.
-    pub(super) fn check_unknown_names(
-        &self,
-        names: &BTreeSet<String>,
-        context: &mut ScriptContext<'_>,
-    ) -> Result<(), Interrupt> {
-        let keys: Vec<Key> = names.iter().filter_map(|name| Key::new(name.as_str()).ok()).collect();
-        let has_no_events = |key: &Key| context.state_at(key, Version::default()).is_some();
-        if keys.len() > 1 && self.can_read_view(context) && keys.iter().any(has_no_events) {
-            context.viewed_values();
-            for key in &keys {
-                if context.peek(key, Version::default()).is_some() {
-                    self.checked_version(key, context)?;
-                }
             }
         }
         Ok(())

@@ -284,6 +284,10 @@ impl LuaService {
         let demanding = sends.iter().filter(|sent| sent.demand != Demand::Nothing).map(|sent| &sent.key);
         let demanded: Vec<&Key> = demanding.chain(&guards).collect();
         context.states(demanded.iter().copied())?;
+        // A name that was read may be gathered from one of these keys, although the view does not know that yet.
+        if self.can_read_view(context) && reads.iter().any(|name| demanded.iter().any(|key| key.as_str() != name)) {
+            context.viewed_values();
+        }
         if context.has_viewed_values() {
             self.prefetch(demanded, context)?;
         }
