@@ -2,7 +2,7 @@
 //!
 //! `{order}` in a path, a body or an awaited event stands for an id. `{order2}` is another id of the same pool, and `{n}`
 //! a number that no other request has. It rises within a sequence, as a revision does.
-//! The manual's page "Write a workload as actions" has all rules.
+//! The manual has all rules, in `docs/reference/workloads.md`.
 
 mod catalogue;
 mod echo;

@@ -255,6 +255,10 @@ impl Property for RunInvariant {
     }
 
     fn observe(&mut self, record: &Record) -> Verdict {
+        // A situation has to occur only once in a run.
+        if self.invariant.timing == CallTime::Sometimes && self.checks > 0 {
+            return Ok(());
+        }
         let now = WallTime(EPOCH_US + record.at.0);
         if !self.invariant.has_bus {
             self.time = now;
