@@ -8,7 +8,9 @@ use dacapo_programs::{Operation, Simulation, executable, promise, seeds};
 use serde_json::json;
 
 use crate::support::{
+    dacapo,
     programs::python_with,
+    stdout,
     trial::{Trial, assert_prints, printed},
 };
 
@@ -38,11 +40,16 @@ fn simulated(trial: &Trial, flags: &[&str]) -> Option<(i32, String)> {
 fn simulated_with(trial: &Trial, workload: &str, flags: &[&str]) -> Option<(i32, String)> {
     trial.write("w.lua", workload);
     trial.write("answers.py", SERVICE);
-    let program = format!("answers={} -B answers.py", python_with(&["websockets"])?);
+    let words = words(flags)?;
+    Some(printed(trial, &words.iter().map(String::as_str).collect::<Vec<_>>()))
+}
+
+fn words(flags: &[&str]) -> Option<Vec<String>> {
+    let program = format!("answers={} -B -m answers", python_with(&["websockets"])?);
     let client = concat!("answers:PYTHONPATH=", env!("CARGO_MANIFEST_DIR"), "/../service/python");
-    let own = ["sim", "--with-bus", "--program", &program, "--directory", "answers:.", "--variable", client];
+    let own = ["sim", "--with-bus", "--program", &program, "--variable", client];
     let plan = ["--workload", "w.lua", "--operations", "6", "--lasting", "3s", "--no-shrink"];
-    Some(printed(trial, &[&own[..], &plan, flags].concat()))
+    Some([&own[..], &plan, flags].concat().into_iter().map(str::to_owned).collect())
 }
 
 #[test]
@@ -52,6 +59,35 @@ fn a_program_on_the_bus_passes_twice_alike_and_the_summary_says_what_is_judged()
         return;
     };
     assert_prints(&passed, 0, &["of the bus", "completes_once", "not judged no_duplicate_processing"]);
+}
+
+#[test]
+fn seeds_begin_from_a_snapshot_and_are_the_same_runs_as_from_cold() {
+    let trial = Trial::of("bus-snapshots");
+    let Some(warm) = simulated(&trial, &["--seed", "3", "--seeds", "4", "-j1"]) else { return };
+    assert_prints(&warm, 0, &["4 of the seeds began with ready programs; 1 repeated from cold, and equal"]);
+    let mut command = dacapo(&trial.scratch);
+    let cold = command.args(words(&["--seed", "3", "--seeds", "4", "-j2"]).unwrap());
+    let cold = stdout(&cold.env("DACAPO_SNAPSHOT_MB", "0").output().unwrap());
+    let fingerprint =
+        |text: &str| text.split("fingerprint").nth(1).unwrap().split_whitespace().next().map(str::to_owned);
+    assert_eq!(fingerprint(&warm.1), fingerprint(&cold));
+    assert!(!cold.contains("ready programs"), "{cold}");
+}
+
+#[test]
+fn programs_that_cannot_start_are_told_soon_with_what_they_wrote_and_what_they_do_not_see() {
+    let (trial, elsewhere) = (Trial::of("bus-no-start"), format!("/var/tmp/dacapo-hidden-{}", std::process::id()));
+    trial.write("w.lua", r#"bus:actions({ service = "a", "GET /" })"#);
+    std::fs::create_dir_all(&elsewhere).unwrap();
+    std::fs::write(format!("{elsewhere}/settings"), "present").unwrap();
+    let program = |name| format!("{name}:2=/bin/sh -c 'sleep 0.3; cat settings'");
+    let directory = format!("b:{elsewhere}");
+    let flags = ["--program", &program("a"), "--program", &program("b"), "--directory", &directory];
+    let told = printed(&trial, &[&["sim", "--with-bus", "--workload", "w.lua"], &flags[..]].concat());
+    std::fs::remove_dir_all(&elsewhere).unwrap();
+    assert_prints(&told, 2, &["in 3 tries", "b does not see your /var/tmp/"]);
+    assert_eq!(told.1.matches("cat: settings").count(), 2, "{}", told.1);
 }
 
 #[test]

@@ -28,6 +28,7 @@ use dacapo_harness::{
         engine::phases,
         recorder::{Keep, Recorder},
         run::calls::Calls,
+        snapshot_use::SnapshotUse,
     },
 };
 use dacapo_properties::{Judge, Moment, Scenario, of_programs::folds::Folds};
@@ -139,13 +140,23 @@ impl<S: Scenario> Engine<S> {
     }
 
     /// Runs a request, from a snapshot if possible, and passes each record to the recorder. The recorder may stop it early.
-    fn execute(&self, request: &RunRequest, receivers: Receivers<'_, '_>) -> Result<Run, ForkServerError> {
+    fn execute(&self, request: &RunRequest, mut receivers: Receivers<'_, '_>) -> Result<Run, ForkServerError> {
+        if trunk::shared_start(request).is_some() {
+            let read = |lines: &mut dyn BufRead| self.read_lines(request, lines, None, &mut receivers);
+            let (branch, snapshots) = self.branches.run_seed(request, read);
+            let run = branch.unwrap_or_else(|| self.run_cold(request, &mut receivers))?;
+            return Ok(Run { snapshots, ..run });
+        }
         if let Some((lines, receipt)) = self.branches.run(request) {
-            let mut run = self.read_lines(request, &mut lines.as_bytes(), None, receivers)?;
+            let mut run = self.read_lines(request, &mut lines.as_bytes(), None, &mut receivers)?;
             run.evidence.receipt = receipt;
             self.finish_readings(&request.plan, &mut run);
             return Ok(run);
         }
+        self.run_cold(request, &mut receivers)
+    }
+
+    fn run_cold(&self, request: &RunRequest, receivers: &mut Receivers<'_, '_>) -> Result<Run, ForkServerError> {
         let server = self.idle_servers().pop();
         let server = server.map_or_else(|| ForkServer::start(supervise), Ok)?;
         let mut socket = server.begin_run()?;
@@ -164,7 +175,7 @@ impl<S: Scenario> Engine<S> {
         request: &RunRequest,
         lines: &mut dyn BufRead,
         console: Option<&UnixStream>,
-        Receivers { recorder, calls, mut folds, mut listener, attendant }: Receivers<'_, '_>,
+        Receivers { recorder, calls, folds, listener, attendant }: &mut Receivers<'_, '_>,
     ) -> Result<Run, ForkServerError> {
         let mut run = Run::default();
         let (hosts, plan) = (&request.system.hosts, &request.plan);
@@ -227,7 +238,7 @@ impl<S: Scenario> Engine<S> {
                     if observer.is_some() {
                         reports.on_line(recorder.step(), Timestamp(at_us), &hosts[host].name, &text);
                     }
-                    let Some(folds) = &mut folds else { continue };
+                    let Some(folds) = folds else { continue };
                     let (host, report) = (&request.system.hosts[host], fold_report(&text).map_err(io::Error::from)?);
                     let now = Moment { step: recorder.step() + 1, at: Timestamp(at_us) };
                     if let Some((what, violation)) = folds.see(recorder.known(), &host.service, &host.name, now, report)
@@ -244,7 +255,7 @@ impl<S: Scenario> Engine<S> {
                 }
                 Line::Release { host, is_former } => {
                     run.replaced_instances += u64::from(!is_former);
-                    if let Some(folds) = &mut folds {
+                    if let Some(folds) = folds {
                         folds.set_release(&hosts[host].name, is_former);
                     }
                 }
@@ -356,6 +367,7 @@ pub(crate) struct Run {
     raw_readings: Vec<RawReading>,
     fixtures: Option<Dump>,
     second_start: Option<SecondStart>,
+    snapshots: SnapshotUse,
 }
 
 #[derive(Debug, Default)]

@@ -52,7 +52,7 @@ pub(crate) fn start(file: &Path) -> Result<Start, FileError> {
 
 /// Whether simulated machines cannot see a file: it is in a temporary folder, and outside the run's working directory `start`.
 /// A file is visible if it lies below the same entry of that temporary folder as `start`.
-fn is_hidden(path: &Path, start: &Path) -> bool {
+pub(crate) fn is_hidden(path: &Path, start: &Path) -> bool {
     // The first component of `path` below `folder`.
     let top_entry = |path: &Path, folder| path.strip_prefix(folder).ok()?.iter().next().map(ToOwned::to_owned);
     let is_elsewhere = |folder| top_entry(path, folder).is_some_and(|found| Some(found) != top_entry(start, folder));

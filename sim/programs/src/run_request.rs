@@ -163,6 +163,22 @@ impl RunRequest {
         socket.write_all(&text)
     }
 
+    /// Tells a branch to end. It is a request without bytes, which the keeper of the snapshot passes over.
+    pub(crate) fn send_stop(socket: &mut dyn io::Write) -> io::Result<()> {
+        socket.write_all(&0_u64.to_le_bytes())
+    }
+
+    /// Reads the next request.
+    pub(crate) fn receive(socket: &mut dyn io::Read) -> io::Result<Self> {
+        let mut length = [0; 8];
+        while length == [0; 8] {
+            socket.read_exact(&mut length)?;
+        }
+        let mut text = vec![0; u64::from_le_bytes(length) as usize];
+        socket.read_exact(&mut text)?;
+        Ok(serde_json::from_slice(&text)?)
+    }
+
     /// Passes `allows_exits` on to the programs.
     pub(crate) fn with_allowed_exits(mut self) -> Self {
         for host in &mut self.system.hosts {

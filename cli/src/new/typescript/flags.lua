@@ -1,3 +1,3 @@
 -- In this directory, `dacapo sim` takes its flags from the next line.
--- sim: --with-bus --program "NAME:2=node dist/api.js" --directory NAME:.
+-- sim: --with-bus --program "NAME:2=node dist/api.js"
 

@@ -52,6 +52,7 @@ impl SeedRunner<'_> {
         }
         let declared = WorkflowSummary::of_declared(result);
         result.tested.workflows.add(&declared);
+        result.tested.snapshots = run.outcome.snapshots.clone();
         result.tested.runs.as_drawn = u64::from(!plan.has_trial());
         Ok(run)
     }

@@ -35,10 +35,11 @@ pub use self::{
 };
 use crate::{
     campaigns::workflows::WorkflowSummary,
-    findings::report::Printer,
+    findings::report::{Layout, Printer},
     runs::{
         invariants::Coverage,
         judging::{pattern::is_exempt, policy::Enforcement, properties::enforcement_of},
+        snapshot_use::SnapshotUse,
     },
 };
 
@@ -107,6 +108,8 @@ pub struct Tested {
     pub(crate) expired_session: Option<(u64, String)>,
     #[serde(default)]
     pub(crate) runs: RunCount,
+    #[serde(default, skip_serializing_if = "SnapshotUse::is_empty")]
+    pub(crate) snapshots: SnapshotUse,
     /// Descriptions of probable mistakes in the types of the services.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     doubted_types: BTreeSet<String>,
@@ -154,6 +157,7 @@ impl Tested {
         self.calls_differ = self.calls_differ.take().or_else(|| other.calls_differ.clone());
         self.expired_session = self.expired_session.take().into_iter().chain(other.expired_session.clone()).min();
         self.runs.as_drawn += other.runs.as_drawn;
+        self.snapshots.add(&other.snapshots);
     }
 
     /// Labels the findings of a single run with that run's seed.
@@ -301,7 +305,7 @@ impl Tested {
         }
     }
 
-    /// Prints the calls that the simulator refused, and how programs ended by themselves.
+    /// Prints the calls that the simulator refused, how programs ended by themselves, and how they began.
     pub(crate) fn print_incidents(&self, out: &dyn Printer) {
         self.print_incidents_within(out, None);
     }
@@ -313,6 +317,9 @@ impl Tested {
             self.traffic.print_refusals(out, width);
         }
         self.traffic.print_exits(out);
+        for (label, line) in self.snapshots.summary() {
+            out.print(Layout::Status(label), &line);
+        }
     }
 
     /// The figures of the traffic, for programs to read.

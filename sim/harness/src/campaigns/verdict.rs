@@ -137,6 +137,7 @@ impl Shortfall {
         }
         requirements.extend(tested.unjudged().filter(|_| goal.is_strict));
         requirements.extend(tested.passed_violations());
+        requirements.extend(tested.snapshots.doubt());
         gaps.extend(tested.routes.doubts());
         gaps.extend(invariants.copies());
         gaps.extend(tested.never_overlapped().filter(|_| tally.seeds > 0));

@@ -36,7 +36,7 @@ pub use self::{
     aim::{Aim, Hold, ScheduledJob, Step},
     circumstance::Circumstance,
     date::{parse_date, show_date},
-    details::{BringsBack, PlanDetails},
+    details::{BringsBack, PlanDetails, SharedStart},
     fields::{FieldClass, FieldPath, FieldRule, FieldScope, PathStep, WordForm},
     fixture::{Fixture, TableRows},
     image::ImagePin,

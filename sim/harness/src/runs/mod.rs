@@ -13,6 +13,7 @@
 //! | `mistake` | mistakes in a workload that only a run shows |
 //! | `marks` | coverage marks |
 //! | `shapes` | whether a campaign still sees something new |
+//! | `snapshot_use` | which runs of programs began from a snapshot |
 //! | `logs` | what handlers log in a run |
 //! | `host_logs` | what programs print in a run |
 
@@ -29,3 +30,4 @@ pub mod outside;
 pub mod recorder;
 pub mod run;
 pub mod shapes;
+pub mod snapshot_use;

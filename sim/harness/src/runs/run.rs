@@ -10,6 +10,7 @@ use dacapo_core::{
 };
 use dacapo_properties::{Judged, Scenario, Violation};
 
+use crate::runs::snapshot_use::SnapshotUse;
 use crate::{
     plans::{
         fault::Family,
@@ -138,6 +139,8 @@ pub struct Outcome {
     pub shapes: Shapes,
     /// The records that were kept, oldest first.
     pub records: Vec<Record>,
+    /// Whether its programs began from a snapshot.
+    pub snapshots: SnapshotUse,
 }
 
 impl Outcome {
@@ -188,6 +191,7 @@ impl Outcome {
             reached: recorded.reached,
             shapes: recorded.shapes,
             records: recorded.records,
+            snapshots: SnapshotUse::default(),
         }
     }
 

@@ -33,6 +33,11 @@ impl Life {
         self.audit.lists_calls.set(lists);
     }
 
+    /// Stops hashing the host's calls.
+    pub fn end_audit(&self) {
+        self.audit.is_on.set(false);
+    }
+
     /// Returns the count and the hash of the calls so far.
     pub fn audited(&self) -> (u64, u64) {
         (self.audit.count.get(), self.audit.hash.get())

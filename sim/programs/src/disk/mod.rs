@@ -166,6 +166,16 @@ impl Disk {
         Ok(disk)
     }
 
+    /// Draws from another seed from now on. Unless it can lose power, it keeps no journal any longer.
+    pub(crate) fn continue_with(&mut self, seed: u64, can_lose_power: bool) -> io::Result<()> {
+        self.seed = seed;
+        if can_lose_power {
+            return Ok(());
+        }
+        (self.journal, self.mapped) = Default::default();
+        self.write_state(offset_of!(machine::Disk, is_journaled), &0_u32.to_ne_bytes())
+    }
+
     /// Whether power cuts leave each sector of a torn write old or new from now on. Otherwise it may be noise.
     pub(crate) fn keep_sectors_whole(&mut self, are_whole: bool) {
         if let Some((_, tree)) = &mut self.journal {

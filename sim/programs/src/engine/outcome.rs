@@ -95,7 +95,7 @@ impl<S: Scenario> Engine<S> {
             *violation = phases::beyond_limits(violation.step, excuse);
         }
         masking::mask_run(recorded, &self.system.hosts, plan);
-        Outcome::judged(plan, carried, options)
+        Outcome { snapshots: run.snapshots.clone(), ..Outcome::judged(plan, carried, options) }
     }
 }
 

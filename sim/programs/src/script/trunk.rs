@@ -3,17 +3,19 @@
 //! A *branch point* lies before each leg and after the last. Runs that are equal up to such a point can share a snapshot there.
 //! Even a cold run begins with only the request for its start, gets one leg at each point, and the whole request at the last. So
 //! nothing before a point can depend on how the run continues. Variations, and faults that wait for a call, begin at the last point.
+//!
+//! The trunk of a workload is only its [shared start](SharedStart). Its one branch point is when the programs are ready.
 
 use std::{collections::BTreeSet, path::PathBuf};
 
 use dacapo_core::trace::{InProgram, What};
 use dacapo_harness::{
-    Plan, Trigger,
-    plans::plan::{Trial, TrialRequest},
+    Harm, Plan, Trigger,
+    plans::plan::{PlanDetails, SharedStart, Trial, TrialRequest},
 };
 use serde::{Deserialize, Serialize};
 
-use super::{Move, Part, SHORT, Script, baseline, wait_us};
+use super::{Move, Part, SHORT, Script, baseline, blank, wait_us};
 use crate::{
     observe::protocols::secrets::masked,
     run_request::{RunRequest, Task},
@@ -43,6 +45,9 @@ impl Handover {
 /// Returns the request for the start of a run, or `None` if the run has no trunk.
 pub(crate) fn start(request: &RunRequest) -> Option<RunRequest> {
     let whole = &request.plan;
+    if let Some(shared) = shared_start(request) {
+        return Some(start_of_workload(request, shared));
+    }
     split(request)?;
     let (trial, mut bare) = (whole.trial()?, Trial::default());
     (bare.revision, bare.seed, bare.keeps_cookies) = (trial.revision, trial.seed, trial.keeps_cookies);
@@ -60,6 +65,35 @@ pub(crate) fn start(request: &RunRequest) -> Option<RunRequest> {
     // Trials and baselines differ in this, and neither uses it.
     start.system.settle_us = 0;
     Some(start)
+}
+
+/// Returns the start that the run of a workload shares with others, if it does.
+pub(crate) fn shared_start(request: &RunRequest) -> Option<&SharedStart> {
+    let is_shared = matches!(request.task, Task::Workload) && can_share_start(&request.plan);
+    request.plan.details.shared_start.as_ref().filter(|_| is_shared)
+}
+
+/// Whether nothing else of a plan matters until the programs are ready. An update and clients decide what is started.
+pub(crate) fn can_share_start(plan: &Plan) -> bool {
+    let has_update = plan.faults.iter().any(|fault| matches!(fault.what, Harm::RollingUpdate { .. }));
+    !(has_update || plan.has_trial() || plan.ready_within().is_zero()) && plan.details.clients.is_empty()
+}
+
+fn start_of_workload(request: &RunRequest, shared: &SharedStart) -> RunRequest {
+    let (whole, mut shared) = (&request.plan.details, shared.clone());
+    shared.awaited.extend(request.plan.operations.iter().chain(&request.inspections).map(|it| it.service.clone()));
+    let mut plan = Plan { seed: shared.seed, bug: request.plan.bug, ..blank("") };
+    plan.settings.customers = 0;
+    plan.details = PlanDetails {
+        shared_start: Some(shared),
+        date_us: whole.date_us,
+        ready_within_us: Some(request.plan.ready_within().as_micros() as u64),
+        strict_folders: whole.strict_folders,
+        precompiled: whole.precompiled.clone(),
+        images: whole.images.clone(),
+        ..plan.details
+    };
+    RunRequest { plan, inspections: Vec::new(), branch: None, can_lose_power: true, ..request.clone() }
 }
 
 /// Returns the legs of a run's trunk.

@@ -4,16 +4,30 @@
 use std::{
     io::{self, Write as _},
     os::fd::AsRawFd as _,
+    sync::{Arc, atomic::Ordering::Relaxed},
 };
 
-use dacapo_harness::runs::engine::faults::FaultTable;
+use dacapo_core::store::Commit;
+use dacapo_harness::{
+    basics::cast,
+    runs::{
+        engine::{chance::Chance, faults::FaultTable},
+        outside::KeyMemory,
+    },
+};
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
 
 use super::{
-    Run, US_NS, aims, read_request, recovery,
+    Run, US_NS, aims,
+    host::{self, Host, Role},
+    phases::Phase,
+    recovery,
     snapshot::{self, Side, Snapshot},
+    waits::Waiting,
 };
 use crate::{
-    run_request::{Freeze, Line, RunRequest},
+    customers::Memory,
+    run_request::{Audit, Freeze, Line, RunRequest, Task},
     script::trunk::{self, Handover, Leg},
 };
 
@@ -25,8 +39,10 @@ pub(super) struct Branching<'a> {
     legs: Vec<Leg>,
     /// The number of the next branch point.
     point: usize,
-    /// Whether the player has reached that point in this step.
+    /// Whether the run has reached that point in this step.
     pub(super) is_due: bool,
+    /// The commits of a shared start, which the faults and the waiting requests of the plan must know.
+    pub(super) commits: Vec<Arc<Commit>>,
     /// Whether this process is the supervisor of a branch.
     is_branch: bool,
 }
@@ -53,14 +69,65 @@ impl<'a> Run<'a> {
             self.branching.follow(Box::leak(Box::new(whole.with_allowed_exits())));
             self.report_point(point)?;
         }
+        let whole = self.branching.whole.expect("a run with a branch point has a trunk");
+        if self.is_in_shared_start() {
+            return self.leave_shared_start(whole);
+        }
         let handover = if let Some(leg) = self.branching.legs.get(point) {
             Handover::Leg(leg.clone().into())
         } else {
-            let whole = self.branching.whole.expect("a script with a branch point has a trunk");
             self.adopt(whole);
             Handover::Whole(whole.clone().into())
         };
         self.machines.disk("customers")?.put(&Handover::file(point), &serde_json::to_vec(&handover)?)
+    }
+
+    /// Whether the programs of a workload start as for other seeds, and the run knows nothing of its own plan yet.
+    pub(super) fn is_in_shared_start(&self) -> bool {
+        self.phase == Phase::Starting && self.branching.whole.is_some() && matches!(self.request.task, Task::Workload)
+    }
+
+    /// Gives the ready programs all that the workload's seed decides, and begins its plan.
+    fn leave_shared_start(&mut self, whole: &'a RunRequest) -> io::Result<()> {
+        let plan = &whole.plan;
+        self.end_probes();
+        self.add_customers(plan.settings.customers);
+        self.chance = Chance::new(plan.seed, whole.branch());
+        self.chance.set_step(self.step);
+        self.mocks.keys = KeyMemory::of(plan);
+        (self.memory, self.waiting) = (Memory::of(whole), Waiting::of(whole));
+        self.machines.continue_with(plan.seed, whole.can_lose_power)?;
+        self.adopt(whole);
+        // This applies the clocks and the disks of the new faults and settings.
+        self.changes = u64::MAX;
+        for (n, host) in self.hosts.iter().enumerate() {
+            let Some(process) = &host.process else { continue };
+            process.page.seed.store(self.chance.number("life", &(host.name.as_str(), host.incarnation)), Relaxed);
+            host::write_names(&process.page, &host::known_names(self.specs, &self.names, n));
+            if whole.audit == Audit::None {
+                process.page.life().end_audit();
+            }
+        }
+        for commit in std::mem::take(&mut self.branching.commits) {
+            self.faults.observe(&commit);
+            self.notify_waiting_customers(&commit)?;
+        }
+        self.begin_plan()
+    }
+
+    /// Adds the hosts of customers, before that of their process.
+    fn add_customers(&mut self, count: u32) {
+        let first = self.customers();
+        self.hosts.splice(first..first, (0..count).map(|n| Host::new(cast::customer(n), Role::Customer)));
+        self.names = self.hosts.iter().map(|host| host.name.clone()).collect();
+        self.silent.resize(self.hosts.len(), false);
+        self.network.addresses = host::addresses(self.specs, self.hosts.len()).collect();
+    }
+
+    /// Whether this is a branch whose engine has seen enough.
+    pub(super) fn is_told_to_stop(&self) -> bool {
+        let mut socket = [PollFd::new(self.out.get_ref(), PollFlags::IN)];
+        self.branching.is_branch && poll(&mut socket, Some(&Timespec::default())).is_ok_and(|ready| ready > 0)
     }
 
     /// Ends this process if it is a branch, and leaves the disks to the keeper.
@@ -90,7 +157,7 @@ impl<'a> Run<'a> {
         }
         loop {
             writeln!(socket, "{}", Line::Frozen(snapshot.bytes()).encode()?)?;
-            let whole = read_request(socket)?;
+            let whole = RunRequest::receive(&mut socket)?;
             if let Side::Branch = snapshot.branch()? {
                 return Ok(whole);
             }

@@ -8,9 +8,11 @@ mod deadlines;
 mod lockstep;
 
 use std::{
+    cell::OnceCell,
     collections::{BTreeMap, BTreeSet, VecDeque},
     io,
     net::SocketAddr,
+    sync::Arc,
 };
 
 use dacapo_core::{
@@ -53,6 +55,8 @@ pub(super) struct Bus {
     /// The peers, by the numbers that the bus has given to their connections.
     peers: BTreeMap<u64, Peer>,
     pub(super) known: Known,
+    /// Since when the oldest work in that log waits. Finding it scans the log, so it is kept until the next commit.
+    oldest_work: OnceCell<Option<Timestamp>>,
     pub(super) timers: WaitingTimers,
     /// The caches of states that programs have reported, each with its host.
     pub(super) caches: BTreeSet<(usize, u64)>,
@@ -93,8 +97,13 @@ impl Bus {
     /// Applies the record of a restore, and takes over the timers of its backup.
     pub(super) fn replace_log(&mut self, record: &Record, timers: WaitingTimers) {
         self.known.observe(record);
+        self.oldest_work.take();
         self.peers.clear();
         (self.doubtful, self.timers) = (None, timers);
+    }
+
+    fn oldest_work(&self) -> Option<Timestamp> {
+        *self.oldest_work.get_or_init(|| oldest_work(self.known.log()))
     }
 
     /// The durable events.
@@ -172,7 +181,7 @@ impl Run<'_> {
     }
 
     fn record_for_bus(&mut self, what: What) -> io::Result<()> {
-        let at = Timestamp(self.plan_us());
+        let (at, is_in_shared_start) = (Timestamp(self.plan_us()), self.is_in_shared_start());
         let Some(bus) = &mut self.bus else { return Ok(()) };
         let node = self.names[bus.host].clone();
         match &what {
@@ -184,6 +193,8 @@ impl Run<'_> {
             }
             What::CommitDurable { commit } => {
                 self.faults.observe(commit);
+                self.branching.commits.extend(is_in_shared_start.then(|| Arc::clone(commit)));
+                bus.oldest_work.take();
                 commit.events.iter().for_each(|event| bus.timers.observe(event));
                 bus.known.observe(&Record { step: self.step + 1, at, node: node.clone(), what: what.clone() });
                 commit.events.iter().try_for_each(|event| self.observe_call(event))?;
@@ -254,7 +265,7 @@ impl Run<'_> {
         let within_us = self.allowed_ns(HANDLED_WITHIN_US * US_NS) / US_NS;
         let Some(bus) = &mut self.bus else { return false };
         // The oldest work is an unhandled event, a commit in doubt (which may hold more), a timer that is owed, or a read model.
-        let oldest = oldest_work(bus.known.log()).or(bus.doubtful.as_ref().map(|_| Timestamp(now_us)));
+        let oldest = bus.oldest_work().or(bus.doubtful.as_ref().map(|_| Timestamp(now_us)));
         let oldest =
             oldest.or_else(|| bus.timers.owed().next().map(|_| Timestamp(healed_us.max(bus.timer_awaited_us))));
         let oldest = oldest.or_else(|| bus.read_models.awaited_since());

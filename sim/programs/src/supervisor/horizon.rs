@@ -44,6 +44,8 @@ impl Run<'_> {
             && (!spec.is_bus || self.faults.will_restore().is_empty())
             && !self.faults.is_bus_time_stopped()
             && !self.request.prepares()
+            // A fault of the plan that follows may begin at once.
+            && !self.is_in_shared_start()
             && !holds_step()
             && !counts_calls()
             && !self.starts.iter().any(Start::is_failing)

@@ -8,7 +8,7 @@ use std::{
     rc::Rc,
 };
 
-use dacapo_core::NodeName;
+use dacapo_core::{NodeName, digest::digest_of};
 use dacapo_harness::runs::engine::disk_faults::DiskFaults;
 use dacapo_preload::life::Life;
 
@@ -33,6 +33,15 @@ impl Machines {
         Ok(Self { folder: RunFolder::new()?, disks: BTreeMap::new(), views: BTreeMap::new(), seed, can_lose_power })
     }
 
+    /// Makes the disks draw from another seed. They give up their journals if they will not lose power.
+    pub(super) fn continue_with(&mut self, seed: u64, can_lose_power: bool) -> io::Result<()> {
+        (self.seed, self.can_lose_power) = (seed, can_lose_power);
+        for (machine, disk) in &self.disks {
+            disk.borrow_mut().continue_with(digest_of(seed, machine.as_str()), can_lose_power)?;
+        }
+        Ok(())
+    }
+
     /// The real folder of all disks.
     pub(super) fn folder(&self) -> &Path {
         &self.folder.path
@@ -41,7 +50,7 @@ impl Machines {
     /// The disk of a machine. An empty one is created on first use.
     pub(super) fn disk(&mut self, machine: &str) -> io::Result<RefMut<'_, Disk>> {
         if !self.disks.contains_key(machine) {
-            let seed = dacapo_core::digest::digest_of(self.seed, machine);
+            let seed = digest_of(self.seed, machine);
             let disk = Disk::new(self.folder.path.join(machine), seed, self.can_lose_power)?;
             self.disks.insert(machine.to_owned(), Rc::new(RefCell::new(disk)));
         }

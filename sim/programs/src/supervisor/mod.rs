@@ -10,6 +10,7 @@
 //! | `horizon` | how far a host may be ahead of the run |
 //! | `leaps` | time jumps, by which hours pass at the cost of seconds |
 //! | `starts` | when a program is ready, and what it means if it ends by itself |
+//! | `hidden` | real files that a program is pointed to, and does not see |
 //! | `relapses` | servers that start again, but never work |
 //! | `runtimes`, `suspects` | how programs report that they have failed; what that means for the run |
 //! | `readiness`, `health`, `rest` | what a first start waits for; health checks; when a test may begin |
@@ -52,6 +53,7 @@ mod first_starts;
 mod folds;
 mod former_routes;
 mod health;
+mod hidden;
 mod hold;
 mod horizon;
 pub(crate) mod host;
@@ -93,7 +95,7 @@ mod waits;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    io::{self, BufWriter, Read, Write},
+    io::{self, BufWriter, Write},
     os::unix::net::UnixStream,
     sync::atomic::Ordering::Relaxed,
 };
@@ -149,16 +151,8 @@ pub(crate) fn supervise(socket: UnixStream) {
     }
 }
 
-fn read_request(mut socket: &UnixStream) -> io::Result<RunRequest> {
-    let mut length = [0; 8];
-    socket.read_exact(&mut length)?;
-    let mut text = vec![0; u64::from_le_bytes(length) as usize];
-    socket.read_exact(&mut text)?;
-    Ok(serde_json::from_slice(&text)?)
-}
-
 fn serve_request(socket: UnixStream) -> io::Result<()> {
-    let request = read_request(&socket)?;
+    let request = RunRequest::receive(&mut &socket)?;
     let (trunk, request) = (crate::script::trunk::start(&request), request.with_allowed_exits());
     // A run with a *trunk* (a beginning that it shares with others) gets the rest of its request at its branch points.
     let mut run = Run::new(trunk.as_ref().unwrap_or(&request), socket)?;
@@ -349,7 +343,7 @@ impl<'a> Run<'a> {
         let mut steps = 0_u64;
         loop {
             steps += 1;
-            if steps.is_multiple_of(CHECK_EVERY) && self.is_abandoned() {
+            if steps.is_multiple_of(CHECK_EVERY) && (self.is_abandoned() || self.is_told_to_stop()) {
                 return Err(io::ErrorKind::BrokenPipe.into());
             }
             // Otherwise a run with few records would keep its violation and its progress in the buffer until its end.
@@ -389,7 +383,8 @@ impl<'a> Run<'a> {
             self.change_phase()?;
         }
         // Hosts that the end of the faults brings back must start before any time passes.
-        if self.ending.is_none() && self.phase == phase {
+        let is_plan_due = self.branching.is_due && self.is_in_shared_start();
+        if self.ending.is_none() && self.phase == phase && !is_plan_due {
             self.now_ns = self.now_ns.max(self.next_ns());
         }
         if self.ending == Some(Ending::Done) {

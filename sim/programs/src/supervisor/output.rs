@@ -17,7 +17,7 @@ const SHOWN_MAX: usize = 12;
 const LINE_CHARS_MAX: usize = 160;
 
 /// The last lines that an incarnation wrote, each with its time.
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 pub(super) struct LastOutput(VecDeque<(u64, String)>);
 
 impl LastOutput {

@@ -61,13 +61,17 @@ impl Run<'_> {
         Ok(())
     }
 
-    fn begin_plan(&mut self) -> io::Result<()> {
+    pub(super) fn end_probes(&mut self) {
         let n = self.customers();
         if let Some(probes) = self.hosts[n].process.take() {
             probes.kill();
             self.network.host_died(n, false);
         }
         self.starts.iter_mut().for_each(|start| start.awaits_probe = false);
+    }
+
+    pub(super) fn begin_plan(&mut self) -> io::Result<()> {
+        self.end_probes();
         self.origin_ns = Some(self.now_ns);
         self.faults.begin_after(self.now_ns / US_NS);
         self.enter(Phase::Faults, self.request.plan.settings.duration_us * US_NS);
@@ -226,6 +230,13 @@ impl Run<'_> {
         let not_ready = late.map(|(_, name)| name.to_string()).collect();
         if self.now_ns > 0 {
             self.record(&simulator(), What::Program(InProgram::Begun { after_us: self.now_ns / US_NS, not_ready }))?;
+        }
+        if self.ending.is_none() {
+            self.warn_of_hidden_directories()?;
+            if self.is_in_shared_start() {
+                self.branching.is_due = true;
+                return Ok(());
+            }
         }
         self.begin_plan()
     }

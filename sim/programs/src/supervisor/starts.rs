@@ -11,7 +11,8 @@ use dacapo_core::trace::{InProgram, What};
 use super::{
     Run, SECOND_NS, US_NS,
     effort::{WAIT_MAX, WORK_MAX},
-    host,
+    hidden, host,
+    output::LastOutput,
     process::End,
     relapses::Relapses,
 };
@@ -86,6 +87,8 @@ pub(super) struct Start {
 struct Failing {
     /// How the last one ended.
     how: String,
+    /// What it wrote then. A further try may have begun since, and have written nothing yet.
+    output: LastOutput,
     /// The last one has not been counted yet.
     is_new: bool,
     /// The number of failed starts that no fault excuses.
@@ -102,7 +105,8 @@ impl Start {
         let is_tried =
             request.plan.trial().is_some_and(|trial| trial.requests.iter().any(|it| it.service == spec.service));
         let is_published_to_test = request.is_test_run() && !spec.published.is_empty();
-        let is_called = is_called || is_tried || spec.is_bus || is_published_to_test;
+        let is_shared = request.plan.details.shared_start.as_ref().is_some_and(|it| it.awaited.contains(&spec.service));
+        let is_called = is_called || is_shared || is_tried || spec.is_bus || is_published_to_test;
         let is_left_out = spec.is_client && !request.plan.details.clients.contains_key(&spec.name);
         Self {
             awaits_health: spec.health.is_some() && !spec.is_client,
@@ -211,6 +215,7 @@ impl Run<'_> {
         } else if start.must_listen || (code != 0 && !spec.may_exit) {
             let failing = start.failing.get_or_insert_with(|| Failing { since_ns: self.now_ns, ..Failing::default() });
             (failing.how, failing.is_new) = (host::describe(end), true);
+            failing.output.clone_from(&self.hosts[n].output);
         }
         if code == 0 {
             start.relapses = Relapses::default();
@@ -362,7 +367,9 @@ impl Run<'_> {
             let start = &self.starts[other];
             // A program that has never listened has been starting since the run began, apart from the time of health checks.
             let since_ns = if start.has_listened { start.began_ns } else { self.granted.sum_ns };
+            // One that fails itself helps nobody. If it does come up, the others get their tries again.
             other != n
+                && !start.is_failing()
                 && !self.clients.contains_key(&other)
                 && self.hosts[other].process.is_some()
                 && !self.listens(other)
@@ -393,8 +400,8 @@ impl Run<'_> {
         // Hosts that fail to start `again` after they have run, and those that fail at their `first` start. The latter go first.
         let (again, first): (Vec<_>, Vec<_>) =
             failing.partition(|(n, _)| self.starts[*n].was_up || self.starts[*n].was_stopped);
-        if let (true, Some((n, Failing { how, tries, .. }))) = (first.is_empty(), again.first()) {
-            let cause = Some(self.hosts[*n].output.likely_cause()).filter(|cause| !cause.is_empty());
+        if let (true, Some((n, Failing { how, tries, output, .. }))) = (first.is_empty(), again.first()) {
+            let cause = Some(output.likely_cause()).filter(|cause| !cause.is_empty());
             let cause = cause.map_or_default(|cause| format!(": {cause}"));
             return Ending::DoesNotRestart(format!(
                 "{} does not start again; {tries} times {how}{cause}",
@@ -403,19 +410,26 @@ impl Run<'_> {
         }
         let mut services = BTreeSet::new();
         let lines = first.into_iter().filter(|(n, _)| services.insert(&self.specs[*n].service));
-        let lines = lines.map(|(n, Failing { how, tries, .. })| {
-            let spec = &self.specs[n];
-            let command = self.command_of(n);
-let again = if spec.first_start.is_prepared { " It has run on this disk before; `first_start: each_run` under its `x-dacapo` prevents that." } else { "" };
-            let directory = spec.directory.as_deref().unwrap_or("/".as_ref()).display();
-            format!(
-                "{} cannot start: {how} before it was ready, in {tries} tries\n  Its command: {command}\n{}\n  It starts in \
-                 {directory}, and sees only the variables that it is given.{again}",
-                spec.name,
-                self.hosts[n].output.excerpt(),
-            )
-        });
-        Ending::Unusable(lines.collect::<Vec<_>>().join("\n"))
+        Ending::Unusable(
+            lines.map(|(n, failing)| self.describe_failed_start(n, failing)).collect::<Vec<_>>().join("\n"),
+        )
+    }
+
+    fn describe_failed_start(&self, n: usize, Failing { how, tries, output, .. }: &Failing) -> String {
+        let spec = &self.specs[n];
+        let mut text = format!(
+            "{} cannot start: {how} before it was ready, in {tries} tries\n  Its command: {}\n{}\n  It starts in {}, and sees \
+             only the variables that it is given.",
+            spec.name,
+            self.command_of(n),
+            output.excerpt(),
+            spec.directory.as_deref().unwrap_or("/".as_ref()).display(),
+        );
+        if spec.first_start.is_prepared {
+            text += " It has run on this disk before; `first_start: each_run` under its `x-dacapo` prevents that.";
+        }
+        text.extend(hidden::first_named_by(spec).map(|sentence| format!("\n  {sentence}.")));
+        text
     }
 
     /// The error message for a program that listens at another port or address than customers call, if there is one.

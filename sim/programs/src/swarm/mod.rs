@@ -23,11 +23,12 @@ mod style;
 mod tests;
 pub(crate) mod unsplit;
 
+use dacapo_core::digest::digest_of;
 use dacapo_harness::{
     Family, Fault, Harm, Plan, Profile, Trigger,
     basics::draw::Stream,
     plans::{
-        plan::{Linux, REVISION, StoreKind, planned},
+        plan::{Linux, REVISION, SharedStart, StoreKind, planned},
         swarm,
     },
 };
@@ -39,7 +40,7 @@ use self::{
     hosts::FaultTargets,
     style::Style,
 };
-use crate::{left_out::leave_out, system::HostSpec};
+use crate::{left_out::leave_out, script::trunk::can_share_start, system::HostSpec};
 
 const MS: u64 = 1_000;
 
@@ -48,6 +49,12 @@ pub(crate) const POINTS: [&str; 4] = ["call", "write", "sync", "rename"];
 
 /// How long faults last under the default profile, except in a run with a long outage.
 pub(crate) const USUAL_RUN_US: u64 = 12_000 * MS;
+
+/// On a bus, this many seeds in a row share the start of their programs. Each worker pays for each shared start once.
+const SEEDS_PER_START: u64 = 100;
+
+/// One seed in this many has a start of its own, which also meets its latencies and its variations of Linux.
+const OWN_START_EVERY: u64 = 25;
 
 /// The marker in the name of a profile whose user has set how long runs last.
 pub(crate) const LASTING: &str = ":lasting=";
@@ -131,6 +138,11 @@ pub(crate) fn is_outage(harm: &Harm) -> bool {
 pub(crate) fn draw(scenario: &dyn Scenario, hosts: &[HostSpec], seed: u64, profile: &Profile) -> Result<Plan, String> {
     let mut plan = draw_for_hosts(scenario, hosts, seed, profile)?;
     operations::add(&mut plan, scenario, hosts, profile);
+    if scenario.has_programs_on_bus() && seed % OWN_START_EVERY != 2 && can_share_start(&plan) {
+        let awaited = plan.operations.iter().map(|operation| operation.service.clone()).collect();
+        let seed = digest_of(seed.saturating_sub(1) / SEEDS_PER_START, "shared start");
+        plan.details.shared_start = Some(SharedStart { seed, awaited });
+    }
     Ok(plan)
 }
 

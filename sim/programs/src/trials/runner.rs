@@ -76,7 +76,8 @@ impl<S: Scenario> TrialRunner<S> {
     fn judged(&self, plan: &Plan, options: &RunOptions, audit: Audit, calls: &mut Calls) -> Result<Outcome, PlanError> {
         let were_trusted = self.engine.branches.are_trusted();
         let outcome = self.judged_once(plan, options, audit, calls);
-        if were_trusted == self.engine.branches.are_trusted() {
+        // The run of a workload that has lost the trust was judged by its cold run.
+        if were_trusted == self.engine.branches.are_trusted() || !plan.has_trial() {
             return outcome;
         }
         // Branches have just lost trust, so the verdict may be wrong: judge again. Any `calls` already come from a cold run.

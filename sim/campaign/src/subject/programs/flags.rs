@@ -57,8 +57,8 @@ pub struct ProgramArguments {
     /// Let all instances of a program work on the same files, as on one machine; repeatable
     #[arg(long, value_name = "NAME")]
     pub shared_files: Vec<String>,
-    /// Start a program in this directory [default: /, or the current one if an argument names a directory there];
-    /// repeatable
+    /// Start a program in this directory [default: the current one with --with-bus, or if an argument names a directory
+    /// there; otherwise /]; repeatable
     #[arg(long, value_name = "NAME:DIR")]
     pub directory: Vec<String>,
     /// Copy the file or directory SOURCE to PATH on the disk of a program before each run; repeatable

@@ -347,7 +347,10 @@ fn parse_program(kind: &str, flag: &str, others: &ProgramArguments) -> Result<Pr
     let instances = instances.parse().ok().filter(|instances| (1..=INSTANCES_MAX).contains(instances));
     let instances = instances.ok_or_else(|| invalid(&format!("there can be 1 to {INSTANCES_MAX} instances")))?;
     let (file, arguments) = command(text, others.directory_of(name)).map_err(invalid)?;
-    let program = try_executable(name, instances, file).map_err(|error| format!("{kind} {name}: {error}"))?;
+    let mut program = try_executable(name, instances, file).map_err(|error| format!("{kind} {name}: {error}"))?;
+    if others.with_bus.is_some() {
+        program = program.directory(".");
+    }
     Ok(arguments.into_iter().fold(program, Program::argument))
 }
 

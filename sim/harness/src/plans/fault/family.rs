@@ -201,7 +201,7 @@ families! {
     ServicePaused = "service-paused",
     /// Other systems do what was asked, and the body of their 2xx breaks off.
     OutsideBreaksOff = "outside-breaks-off",
-    /// An administrator forgets persons, and instances fold their keys again. It needs personal fields, and comes only on request.
+    /// An administrator forgets persons, and instances fold their keys again. It needs personal fields.
     PersonForgotten = "person-forgotten",
     /// Recorded requests expire within milliseconds, so that retries get 409. Only the bank has it unasked.
     RequestsExpire = "requests-expire",

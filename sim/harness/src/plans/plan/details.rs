@@ -67,6 +67,9 @@ pub struct PlanDetails {
     /// The installed services that begin with the bytecode of the Python modules which their start imports.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub precompiled: BTreeSet<ServiceName>,
+    /// The start of the programs, if other seeds have the same. Without it, the plan's own seed and settings decide the start.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub shared_start: Option<SharedStart>,
     /// After each restore, the operator brings back what was lost.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub brings_back: Option<BringsBack>,
@@ -97,6 +100,16 @@ pub struct PlanDetails {
     /// The check that the plan has violated, if Dacapo no longer has it. A run that violates nothing else is undecided.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub removed_check: Option<String>,
+}
+
+/// All that the start of the programs depends on, besides the system. A run can therefore begin from a snapshot of that start.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct SharedStart {
+    /// It decides what is drawn until the programs are ready.
+    pub seed: u64,
+    /// The services that must listen by then. They stay if shrinking removes their requests.
+    pub awaited: BTreeSet<ServiceName>,
 }
 
 /// How `dacapo restore --lost` is run.

@@ -1,8 +1,8 @@
 //! The engine's handle on a *frozen* run (one that waits with a snapshot), and the transcripts of its branches.
 
-use std::io::{self, BufRead as _, BufReader, Read as _};
+use std::io::{self, BufRead, BufReader, Read as _};
 
-use dacapo_core::{digest::digest_of, hooks::Clock as _, system::SystemClock};
+use dacapo_core::{Timestamp, digest::digest_of, hooks::Clock as _, system::SystemClock, underway};
 
 use crate::{
     fork_server::{ForkServer, RunSocket},
@@ -66,6 +66,33 @@ impl FrozenRun {
             _ => Ok(transcript),
         }
     }
+
+    /// Performs the rest of a workload's run, and lets `read` take its lines as they come. The branch ends when `read` returns.
+    /// After an error, no further branch can be made; it has the result of `read`, if that was called.
+    pub(super) fn stream<T>(
+        &mut self,
+        request: &RunRequest,
+        read: impl FnOnce(&mut dyn BufRead) -> T,
+    ) -> Result<T, (String, Option<T>)> {
+        self.has_branched = true;
+        self.server.resume(&mut self.socket);
+        request.send(&mut self.socket.stream).map_err(|error| (error.to_string(), None))?;
+        let (mut lines, mut last) = (BufReader::new(&mut self.socket), Transcript::default());
+        if lines.read_line(&mut last.0).is_err() || !last.0.starts_with(POINT_PREFIX) {
+            return Err((last.failure(), None));
+        }
+        let result = read(&mut self.prefix.0.as_bytes().chain(&mut lines));
+        // If the keeper has failed, its socket is closed, and its last line says why.
+        let _ = RunRequest::send_stop(&mut lines.get_mut().stream);
+        for line in lines.lines().map_while(Result::ok) {
+            if line.starts_with(FROZEN_PREFIX) {
+                self.socket.release_cpu();
+                return Ok(result);
+            }
+            last.0 = line;
+        }
+        Err((last.failure(), Some(result)))
+    }
 }
 
 impl Transcript {
@@ -95,10 +122,15 @@ impl Transcript {
     fn until_frozen(&mut self, socket: &mut RunSocket, request: &RunRequest, costs: &mut Costs) -> Result<u64, String> {
         let bytes = self.extend(socket, request, costs).map_err(|error| error.to_string())?;
         socket.release_cpu();
-        bytes.ok_or_else(|| match self.ending() {
+        bytes.ok_or_else(|| self.failure())
+    }
+
+    /// Why a supervisor has ended, where it should have waited with its snapshot.
+    fn failure(&self) -> String {
+        match self.ending() {
             Some(Ending::Broken(why)) => why,
             _ => ENDS_EARLY.to_owned(),
-        })
+        }
     }
 
     /// Sends a request, and appends lines until the supervisor ends (`None`) or waits with a snapshot (its size in bytes).
@@ -108,6 +140,8 @@ impl Transcript {
         let mut clock = SystemClock::default();
         while let length @ 1.. = lines.read_line(&mut self.0)? {
             let start = self.0.len() - length;
+            // No record is judged meanwhile, so the run would seem to hang.
+            underway::reach(start as u64, Timestamp(0));
             // These two kinds of lines are cut out of the transcript. Taking the clock restarts it for the next point.
             if self.0[start..].starts_with(POINT_PREFIX)
                 && let Line::BranchPoint(point) = Line::decode(&self.0.split_off(start))?

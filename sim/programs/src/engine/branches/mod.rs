@@ -8,12 +8,14 @@
 //! * The first sampled branch is the first that follows a rollback and has no fault, whose restart would be paid for twice.
 //! * A finding is confirmed once, while workers with an equal one wait. The cold run also supplies its story and its page.
 //! * After one difference, all runs start cold. If an unchecked branch was used until then, the campaign cannot pass.
+//! * The runs of workloads have some rules of their own, in `seeds`.
 //!
 //! A [`Transcript`] is the output of a run. `Audit::Hash` marks a run that is to be verified, which is requested twice.
 //! A *mark* is a number that identifies a finding. A request without `allows_exits` is that of a trial.
 
 mod frozen;
 mod pool;
+mod seeds;
 #[cfg(test)]
 mod tests;
 mod turns;
@@ -80,6 +82,8 @@ struct State {
     detailed_runs: BTreeMap<u64, Transcript>,
     /// How many runs have started cold for each reason.
     cold_starts: BTreeMap<String, u64>,
+    /// The seeds of workloads of which a run was sampled.
+    sampled_seeds: BTreeSet<u64>,
     #[cfg(test)]
     forgets_contents: bool,
 }
@@ -133,9 +137,20 @@ impl Branches {
     /// Runs a request from a snapshot. Returns the unchecked branch with a receipt, or else a checked output, as `run` does.
     fn branch(&self, start: &RunRequest, request: &RunRequest) -> Option<(String, Option<Receipt>)> {
         let (keys, is_verified) = (point_keys(start, request), request.audit == Audit::Hash);
-        let mut frozen = self.take_snapshot(request, &keys, is_verified)?;
-        let start_us: u64 = frozen.costs.iter().map(|(_, us)| *us).sum();
+        let frozen = self.take_snapshot(request, &keys, is_verified)?;
         let is_sampled = self.state().count_branch(frozen.has_branched && request.plan.faults.is_empty());
+        self.branch_from(frozen, &keys, request, is_sampled)
+    }
+
+    fn branch_from(
+        &self,
+        mut frozen: FrozenRun,
+        keys: &[u64],
+        request: &RunRequest,
+        is_sampled: bool,
+    ) -> Option<(String, Option<Receipt>)> {
+        let is_verified = request.audit == Audit::Hash;
+        let start_us: u64 = frozen.costs.iter().map(|(_, us)| *us).sum();
         let request = RunRequest {
             audit: if is_sampled { with_hashes(request.audit) } else { request.audit },
             ..request.clone()
@@ -144,7 +159,7 @@ impl Branches {
             Ok(branch) => branch,
             Err(why) => {
                 let mut state = self.state();
-                state.branched -= 1;
+                state.branched = state.branched.saturating_sub(1);
                 state.pool.discard(frozen.key, frozen.bytes, &why);
                 return state.start_cold(&why);
             }

@@ -231,7 +231,12 @@ impl<T> Pool<T> {
     }
 
     pub(super) fn clear(&mut self) {
-        while !self.idle.is_empty() {
+        self.keep_latest(0);
+    }
+
+    /// Ends all idle snapshots but those that were used last.
+    pub(super) fn keep_latest(&mut self, count: usize) {
+        while self.idle.len() > count {
             self.drop_oldest();
         }
     }

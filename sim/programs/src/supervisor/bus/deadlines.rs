@@ -68,7 +68,7 @@ impl Run<'_> {
         let now_us = self.plan_us();
         let Some(bus) = &mut self.bus else { return Ok(false) };
         // Work that is overdue ends the run.
-        if self.phase == Phase::Inspecting || super::oldest_work(bus.known.log()).is_some() {
+        if self.phase == Phase::Inspecting || bus.oldest_work().is_some() {
             return Ok(false);
         }
         let Some(records) = self.faults.await_next_timer(&mut bus.timers, LEAD_US, now_us) else { return Ok(false) };

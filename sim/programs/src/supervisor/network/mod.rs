@@ -152,7 +152,7 @@ pub(super) struct Network {
     datagrams: Datagrams,
     connections: BTreeMap<u64, Connection>,
     agenda: BTreeMap<Due, Event>,
-    addresses: BTreeMap<u32, Host>,
+    pub(super) addresses: BTreeMap<u32, Host>,
     /// The number of calls so far, by caller and callee.
     call_counts: BTreeMap<(Host, Host), u64>,
     /// The last number that was given out. Events and connections share this counter.
