@@ -16,6 +16,7 @@ from . import exact
 from .errors import BusError, Inconsistent, LogReplaced, Lost, Refused, Unanswered, log
 from .events import Event, Frame, History, Mark, NewEvent, Receipt, is_name
 from .guards import Guards
+from .invalid_keys import InvalidKey
 from .link import FINAL, Busy, Link, answer, refusal
 from .queries import Queries
 from .read_window import ReadWindow
@@ -140,8 +141,10 @@ class Client:
 
     async def page(self, key: str, after: int, types: Sequence[str]) -> Page:
         """Reads over the present connection."""
+        if not is_name(key):
+            raise InvalidKey(key)
         wire = self.link.wire
-        is_well_formed = type(after) is int and 0 <= after <= BEYOND_ALL_VERSIONS and all(map(is_name, (key, *types)))
+        is_well_formed = type(after) is int and 0 <= after <= BEYOND_ALL_VERSIONS and all(map(is_name, types))
         async with self._reads:
             if wire is not self.link.wire:
                 raise Lost()

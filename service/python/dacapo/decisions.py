@@ -24,6 +24,7 @@ from .errors import Declined, Inconsistent, Unanswered
 from .events import Event, NewEvent, Receipt, is_name, new_id
 from .guards import Guards
 from .instance import Instance
+from .invalid_keys import check_written_key
 from .reads import Reads
 from .recorded import Record
 from .step import S, Step
@@ -197,6 +198,8 @@ class Decisions(Generic[S]):
         service, is_personal = self.instance.source, self.instance.has_personal_fields
         names = RequestNames(service, UNRECORDED, terms.id or name)
         events, guards = step._demands(name)
+        for event in events:
+            check_written_key(event.key)
         events = call_keys.assigned(names.correlation, events, in_request=is_personal)
         events = lineages.assigned(service, names.correlation, events, is_personal=is_personal)
         answer, expires = None, self.instance.has_annexes

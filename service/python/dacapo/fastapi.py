@@ -28,6 +28,7 @@ from .data import plain
 from .decisions import Expired
 from .dropped_types import KeyRefused
 from .errors import BusError, Declined, Refused, log
+from .invalid_keys import KEY_RULE, InvalidKey
 from .service import Service
 from .step import Step
 
@@ -147,8 +148,7 @@ class _Exchange:
             raise TypeError("request.state.caller is no text, number or UUID; give it the caller's id")
         if key is not None and not IDEMPOTENCY_KEY.fullmatch(key):
             raise Declined("this is no Idempotency-Key; send 1 to 256 characters of ASCII", status=400)
-        parameters = _fields(request.query_params) | request.path_params
-        body = await self._body()
+        parameters, body = _parameters(request), await self._body()
         name, pattern = None if caller is None else str(caller), self._pattern(route)
         asked = recorded.Request(request.method, pattern, parameters=parameters, body=body, caller=name, status=status, time=self.time, key=key)
         service: Service[Any] = request.app.state.dacapo_service
@@ -209,6 +209,17 @@ def _log_failure(running: asyncio.Task[None]) -> None:
         log.error("the service has ended: %s", running.exception())
 
 
+def _parameters(request: Request) -> dict[str, object]:
+    return _fields(request.query_params) | request.path_params
+
+
+def _content(request: Request) -> object:
+    """What the route has read of a request, as a JSON value. An error handler cannot ask for the body: that may wait for ever."""
+    read = vars(request)
+    form = [value for _, value in read["_form"].multi_items()] if read.get("_form") else None
+    return [_parameters(request), read.get("_json"), form, read.get("_body", b"").decode(errors="replace") or None]
+
+
 def _fields(values: ImmutableMultiDict[str, Any]) -> dict[str, object]:
     """A repeated name has a list, and a file has its digest."""
     lists = {name: [_digest(it) if isinstance(it, UploadFile) else it for it in values.getlist(name)] for name in values}
@@ -232,6 +243,8 @@ async def _respond_to_error(request: Request, error: Exception) -> Response:
         return _json(error.status, {"error": error.message, **error.data})
     if isinstance(error, Declined):
         return _json(error.status, {"error": error.message} | ({} if error.data is None else {"data": plain(error.data)}))
+    if isinstance(error, InvalidKey) and error.is_fault_of(_content(request)):
+        return _json(400, {"error": f"invalid id; {KEY_RULE}"})
     if isinstance(error, Refused):
         raise error
     # Other errors may name the keys of other customers.

@@ -5,6 +5,7 @@ from decimal import Decimal
 from typing import Any
 
 from .events import NAME_RULE, Frame, is_name
+from .invalid_keys import check_written_key
 
 SET, CANCELLED = "$TimerSet", "$TimerCancelled"
 # The end of the year 9999, in microseconds. A later time was given in the wrong unit.
@@ -13,7 +14,8 @@ TIME_MAX = 253_402_300_800_000_000
 
 def setting(type: str, key: str, data: Any, name: str, after: float | timedelta | None, at: datetime | int | None) -> Frame:
     """Raises `ValueError` if a bus would refuse it."""
-    _check_names(type=type, key=key, name=name)
+    check_written_key(key)
+    _check_names(type=type, name=name)
     if after is not None and at is None:
         return {"name": name, "type": type, "after_ms": _delay_ms(after), "data": data}
     if at is not None and after is None:
@@ -22,7 +24,8 @@ def setting(type: str, key: str, data: Any, name: str, after: float | timedelta 
 
 
 def cancelling(key: str, name: str) -> Frame:
-    _check_names(key=key, name=name)
+    check_written_key(key)
+    _check_names(name=name)
     return {"name": name}
 
 

@@ -8,7 +8,7 @@ import unittest
 from typing import Annotated, Any
 from urllib.request import urlopen
 
-from fastapi import APIRouter, Depends, FastAPI, Form, HTTPException, Response, UploadFile
+from fastapi import APIRouter, Body, Depends, FastAPI, Form, HTTPException, Request, Response, UploadFile
 from fastapi.testclient import TestClient
 from pydantic import BaseModel, Field
 
@@ -48,6 +48,17 @@ async def note(step: Step[int], title: Annotated[str, Form()], file: UploadFile)
     return title + (await file.read()).decode()
 
 
+@router.post("/keys/{name}")
+async def use(step: Step[int], name: str, key: Annotated[str, Body(embed=True)]) -> None:
+    step.schedule("Due", f"order-{name}", after=60)
+    step.emit("Used", "the\nprogram's" if name == "own" else key)
+
+
+@router.get("/keys/{name}")
+async def show(name: str, request: Request) -> Any:
+    return await request.app.state.dacapo_service.state(f"order-{name}")
+
+
 class Adapter(unittest.TestCase):
     def setUp(self) -> None:
         folder = self.enterContext(tempfile.TemporaryDirectory())
@@ -59,7 +70,8 @@ class Adapter(unittest.TestCase):
 
     def client(self, timeout: float = 60) -> TestClient:
         app = FastAPI()
-        attach(app, Service("shop", int, self.address, timeout=timeout))
+        attach(app, service := Service("shop", int, self.address, timeout=timeout))
+        service.fold("Used")(lambda count, _: count + 1)
         app.include_router(router)
         app.include_router(router, prefix="/tenants/{tenant}")
         return self.enterContext(TestClient(app, raise_server_exceptions=False, headers={"Idempotency-Key": "k"}))
@@ -96,6 +108,14 @@ class Adapter(unittest.TestCase):
             response = client.delete(f"/orders/7?status={status}", headers={"Idempotency-Key": str(status)})
             self.assertEqual((response.status_code, bool(response.content)), (status or 204, bool(status)))
         self.assertEqual([it["status"] for it in self.logged("RequestAnswered")], [404, 204])
+
+    def test_an_invalid_key_gets_400_if_the_request_has_brought_its_fault(self) -> None:
+        client = self.client()
+        for name in ("a%0Ab", "x" * 251):
+            self.assertEqual([client.get(f"/keys/{name}").status_code, client.post(f"/keys/{name}", json={"key": "k"}).status_code], [400, 400])
+        for key in ("", "a\tb", "é" * 129, "$personal"):
+            self.assertEqual(client.post("/keys/a", json={"key": key}).status_code, 400, key)
+        self.assertEqual([client.post(f"/keys/{name}", json={"key": "the"}).status_code for name in ("own", "a")], [500, 200])
 
     def test_another_file_in_a_form_is_another_request(self) -> None:
         client = self.client()

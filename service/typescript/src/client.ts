@@ -7,10 +7,11 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { isDeepStrictEqual } from "node:util";
 
 import { BusError, Busy, Inconsistent, LogReplaced, Lost, Refused, Unanswered } from "./errors.js";
-import { type Event, type History, type Mark, type NewEvent, type Receipt, markOf, withNumbers } from "./events.js";
+import { type Event, type History, type Mark, type NewEvent, type Receipt, isName, markOf, withNumbers } from "./events.js";
 import { parse } from "./exact.js";
 import { type Frame, type Page, type Receipts, SILENCE_MAX_MS } from "./frames.js";
 import type { Guards } from "./guards.js";
+import { InvalidKey } from "./invalid-keys.js";
 import { Link, type Settings, refusal } from "./link.js";
 import { ReadWindow } from "./read-window.js";
 import { Latch, within } from "./waiting.js";
@@ -116,6 +117,7 @@ export class Client {
 
   /** Reads over the present connection. */
   async page(key: string, after: number, types: readonly string[]): Promise<KeyPage> {
+    if (!isName(key)) throw new InvalidKey(key);
     const { port } = this.link;
     const { events = [], heads = [], more = false, position } = await this.reads.run(() => {
       if (port !== this.link.port) throw new Lost();

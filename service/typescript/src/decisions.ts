@@ -23,6 +23,7 @@ import { asData, keepingNumbers, parse, stringify } from "./exact.js";
 import type { Guards } from "./guards.js";
 import { digest, spareName, stepName } from "./ids.js";
 import type { Instance } from "./instance.js";
+import { checkWrittenKey } from "./invalid-keys.js";
 import { withLineages } from "./lineages.js";
 import type { Reads } from "./reads.js";
 import type { Recorded } from "./recorded.js";
@@ -194,6 +195,7 @@ export class Decisions<State> {
   private async write(step: OpenStep<State>, declined: Declined | undefined, asked: Asked): Promise<Decided | Declined | undefined> {
     const [{ source, hasPersonalFields: isPersonal }, { id, name, record, trace }] = [this.instance, asked];
     const [names, { events, guards }] = [new RequestNames(source, UNRECORDED, id ?? name), step.demands(name, this.instance.states.countedTypes())];
+    for (const { key } of events) checkWrittenKey(key);
     let batch = withLineages(source, names.correlation, withCallKeys(names.correlation, events, isPersonal), { isPersonal });
     if (declined || asked.keepsResult) {
       const body = declined ? { error: declined.message, data: declined.data } : step.result;

@@ -3,6 +3,7 @@
 import { once } from "node:events";
 import { type ServerResponse, createServer } from "node:http";
 import type { ListenOptions } from "node:net";
+import { unescape } from "node:querystring";
 
 import type { ErrorRequestHandler, Express, Request, RequestHandler } from "express";
 
@@ -11,6 +12,7 @@ import { KeyRefused } from "./dropped-types.js";
 import { BusError, Declined, Refused } from "./errors.js";
 import { stringify } from "./exact.js";
 import { type Health, responseOf } from "./health.js";
+import { InvalidKey, KEY_RULE } from "./invalid-keys.js";
 import { idOf } from "./recorded.js";
 import type { Service } from "./service.js";
 import { noteDefinition, noteWrapper } from "./step-report.js";
@@ -66,12 +68,13 @@ export function decision<State, Events, Parameters = Record<string, string>, Bod
 }
 
 /** Responds in JSON to refusals, also those of `express.json`, and with 503 if the bus has not answered. It passes other errors on. */
-export const handleErrors: ErrorRequestHandler = (thrown: unknown, _, response, next) => {
+export const handleErrors: ErrorRequestHandler = (thrown: unknown, request, response, next) => {
   if (response.headersSent) return next(thrown);
   const hasHeaders = thrown instanceof Error && "headers" in thrown;
   const error = hasHeaders ? thrown : (asDeclined(thrown) ?? thrown);
   if (error instanceof Expired) return respond(response, error.status, { error: error.message, ...(error.data as object) });
   if (error instanceof Declined) return respond(response, error.status, { error: error.message, data: error.data ?? undefined });
+  if (error instanceof InvalidKey && error.isFaultOf(contentOf(request))) return respond(response, 400, { error: `invalid id; ${KEY_RULE}` });
   if (!(error instanceof BusError) || error instanceof Refused) return next(error);
   // Other errors may name the keys of other customers.
   console.warn(`a request gets 503: ${error.message}`);
@@ -112,6 +115,12 @@ function routeOf(request: Request): { route: string; parameters: object } {
   const own = isPlain && (path !== "/" || segments.length === 0) ? path : "";
   const route = segments.map(([name]) => `/{${name}}`).join("") + own;
   return { route, parameters: { ...request.query, ...Object.fromEntries(segments), ...request.params } };
+}
+
+/** What the client has sent. An error handler gets no parameters of the route, so the segments of the path stand for them. */
+function contentOf(request: Request): unknown {
+  const segments = (request.baseUrl + request.path).split("/").filter(Boolean).map((segment) => unescape(segment));
+  return [segments, request.params, request.query, request.body];
 }
 
 /** All objects would have the same text, and so share their idempotency keys. */

@@ -1,6 +1,7 @@
 /** Timers for keys: the data of the events by which a step asks the bus to set or cancel one. */
 
 import { NAME_RULE, isName } from "./events.js";
+import { checkWrittenKey } from "./invalid-keys.js";
 
 export const [SET, CANCELLED] = ["$TimerSet", "$TimerCancelled"];
 // The end of the year 9999. A later time was given in the wrong unit.
@@ -20,7 +21,8 @@ export interface SetTimer {
 
 /** Throws if a bus would refuse it. */
 export function setting(type: string, key: string, data: unknown, { name = type, afterMs, at }: Partial<Due> = {}): SetTimer {
-  checkNames({ type, key, name });
+  checkWrittenKey(key);
+  checkNames({ type, name });
   if ((afterMs === undefined) === (at === undefined)) throw new TypeError(`the timer ${name} needs one time; give either \`afterMs\` or \`at\``);
   // A late handler may compute a delay below zero.
   if (afterMs !== undefined) return { name, type, after_ms: afterMs < 0 ? 0 : Math.ceil(checkedDelay(afterMs)), data: data ?? null };
@@ -29,7 +31,8 @@ export function setting(type: string, key: string, data: unknown, { name = type,
 }
 
 export function cancelling(key: string, name: string): { name: string } {
-  checkNames({ key, name });
+  checkWrittenKey(key);
+  checkNames({ name });
   return { name };
 }
 

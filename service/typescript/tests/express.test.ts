@@ -31,6 +31,12 @@ const router = express.Router().post(["/notes/:token{/:page}", /^\/old\/\d+$/], 
 router.post("/cancel/:status", decision(service, 204, (_, { params }) => {
   if (params.status !== "0") throw Object.assign(new Error("not now"), { status: Number(params.status), expose: true });
 }));
+service.fold("Used", (count) => count + 1);
+router.post("/keys/:name", decision(service, 200, (step, { params, body }) => {
+  step.schedule("Due", `order-${params.name}`, null, { afterMs: 60_000 });
+  step.emit("Used", params.name === "own" ? "the\nprogram's" : (body as { key: string }).key, null);
+}));
+router.post("/read/:name", async ({ params }, response) => void response.json(await service.state(`order-${params.name}`)));
 const server = express().set("env", "test").use(express.json()).use("/tenants/:tenant", router).use(router, handleErrors).listen(0, "127.0.0.1");
 
 function post(path: string, key = path, body = "{}"): Promise<Response> {
@@ -66,6 +72,13 @@ try {
   await test("an exposed error is a kept refusal unless clients repeat it", async () => {
     for (const status of [404, 429, 503, 0]) assert.equal((await post(`/cancel/${status}`)).status, status || 204);
     assert.deepEqual((await lastRecords(2)).map(({ status }) => status), [404, 204]);
+  });
+
+  await test("an invalid key gets 400 if the request has brought its fault", async () => {
+    const statusOf = async (path: string, key: string) => (await post(path, "one key", JSON.stringify({ key }))).status;
+    for (const name of ["a%0Ab", "x".repeat(251)]) assert.deepEqual([await statusOf(`/read/${name}`, "k"), await statusOf(`/keys/${name}`, "k")], [400, 400]);
+    for (const key of ["", "a\tb", "é".repeat(129), "$personal"]) assert.equal(await statusOf("/keys/a", key), 400, key);
+    assert.deepEqual([await statusOf("/keys/own", "the"), await statusOf("/keys/a", "the")], [500, 200]);
   });
 
   await test("a malformed key or body gets 400 in JSON", async () => {
