@@ -9,20 +9,20 @@ from collections import Counter
 from dataclasses import replace
 
 from . import lineages
-from .events import Event, NewEvent
+from .events import Draft, Event
 from .ids import CALL_REQUESTED, FACT, digest, mark_version, version_in
 
 # The attribute that counts the earlier calls of the step that agree with this one.
 PLACE = "dacapoplace"
 
 
-def assigned(cause: Event | str, events: list[NewEvent], *, in_request: bool, keyed_fact: str | None = None) -> list[NewEvent]:
+def assigned(cause: Event | str, events: list[Draft], *, in_request: bool, keyed_fact: str | None = None) -> list[Draft]:
     """A step's events, with a key for each call that needs one. `cause` is the handled event, or the correlation of a request."""
     if not any(map(_needs_key, events)):
         return events
     places = Counter[tuple[str, ...]]()
 
-    def with_key(event: NewEvent) -> NewEvent:
+    def with_key(event: Draft) -> Draft:
         call = event.data["call"]
         name = ("call", event.type, *_cause_and_subject(cause, event.key, keyed_fact), call["request"]["method"], call["request"]["path"])
         key, attributes = digest(*name, places[name]), {**(event.attributes or {}), PLACE: str(places[name])}
@@ -35,7 +35,7 @@ def assigned(cause: Event | str, events: list[NewEvent], *, in_request: bool, ke
     return [with_key(event) if _needs_key(event) else event for event in events]
 
 
-def _needs_key(event: NewEvent) -> bool:
+def _needs_key(event: Draft) -> bool:
     """Whether it is a call without a key of its own."""
     if event.type.startswith(CALL_REQUESTED):
         match event.data:

@@ -21,6 +21,9 @@ WAIT_MS_MAX = 30 * 24 * 3_600_000
 _RESERVED_HEADERS = {"host", "content-length", "transfer-encoding", "connection", "idempotency-key"}
 TOKEN = re.compile(r"[-!#$%&'*+.^_`|~0-9A-Za-z]+")
 _CONTROL = re.compile(r"[\x00-\x08\x0a-\x1f\x7f]")
+_PATH, _NOT_IN_PATH = re.compile("/[!-~]*"), re.compile(r"[#\\<>]")
+# A segment `.` or `..` before the query.
+_CLIMBING = re.compile(r"[^?]*/(\.|%2e){1,2}([/?]|$)", re.IGNORECASE)
 _TRACEPARENT = re.compile(r"(?!ff|00.{54})[0-9a-f]{2}-(?!0{32})[0-9a-f]{32}-(?!0{16})[0-9a-f]{16}-[0-9a-f]{2}(-.*)?")
 # What W3C Trace Context asks to be passed on. An outside may refuse a call with a much longer header.
 _TRACE_BYTES_MAX = 512
@@ -87,6 +90,8 @@ def with_trace(headers: Mapping[str, str], attributes: Mapping[str, str]) -> Map
 
 def trace_of(traceparent: str | None, tracestate: str | None) -> dict[str, str]:
     """What is valid of a trace, by the names of its headers."""
+    if not traceparent:
+        return {}
     given = {"traceparent": traceparent, "tracestate": tracestate}
     trace = {name: text for name, text in given.items() if text and text.isascii() and text.isprintable() and len(text) <= _TRACE_BYTES_MAX}
     return trace if _TRACEPARENT.fullmatch(trace.get("traceparent", "")) else {}
@@ -96,13 +101,13 @@ def target(path: str, segments: Iterable[str], query: Mapping[str, object] | Non
     path, _, fields = path.partition("?")
     for segment in [segments] if isinstance(segments, str) else segments:
         path = f"{path.removesuffix('/')}/{quote(str(segment), safe='')}"
-    fields = "&".join(filter(None, (fields, _encoded(query or {}))))
+    fields = "&".join(filter(None, (fields, _encoded(query) if query else "")))
     return f"{path}?{fields}" if fields else path
 
 
 def content(json: Any, form: Mapping[str, object] | None, body: str | None) -> tuple[dict[str, str], str | None]:
     """The header that says what a body is, and the body."""
-    if sum(it is not None for it in (json, form, body)) > 1:
+    if (json is not None) + (form is not None) + (body is not None) > 1:
         raise ValueError("a call has one body; give only one of `json`, `form` and `body`")
     if json is not None:
         return {"content-type": "application/json"}, exact.dumps(plain(json), ensure_ascii=False)
@@ -130,13 +135,13 @@ def flaw_of_headers(headers: Mapping[str, str]) -> str | None:
 
 
 def _flaw(call: Frame, answer: str) -> str | None:
-    method, path, key, body = (call["request"].get(name, "") for name in ("method", "path", "idempotency_key", "body"))
+    request, about = call["request"], call.get("about")
+    method, path, key, body = request.get("method", ""), request.get("path", ""), request.get("idempotency_key", ""), request.get("body", "")
     if not 0 < len(answer.encode()) <= 256 or answer.startswith("$") or not answer.isprintable():
         return f"{answer!r} cannot be the type of its answer; choose another"
     if not TOKEN.fullmatch(method) or method == "CONNECT":
         return f"{method!r} is not a method; use one such as POST"
-    climbs = {".", ".."} & set(path.partition("?")[0].lower().replace("%2e", ".").split("/"))
-    if climbs or not re.fullmatch("/[!-~]*", path) or re.search(r"[#\\<>]", path):
+    if not _PATH.fullmatch(path) or _NOT_IN_PATH.search(path) or _CLIMBING.match(path):
         return f"{path!r} is not a path; begin with a slash, and add other text as segments or a query"
     if not isinstance(key, str) or _CONTROL.search(key):
         return "its idempotency key is no text, or has a control character; correct it"
@@ -146,9 +151,9 @@ def _flaw(call: Frame, answer: str) -> str | None:
         return "its timeout or deadline is out of range; choose between 1 ms and 30 days"
     if not 0 < call.get("expiry_ms", WAIT_MS_MAX) <= WAIT_MS_MAX:
         return "its expiry is out of range; choose between 1 ms and 30 days"
-    if (size := len(exact.dumps(call.get("about"), ensure_ascii=False).encode())) > BODY_BYTES_MAX:
+    if about is not None and (size := len(exact.dumps(about, ensure_ascii=False).encode())) > BODY_BYTES_MAX:
         return f"it keeps {size} bytes for its answer, the limit is {BODY_BYTES_MAX}; keep less"
-    return flaw_of_headers(call["request"].get("headers", {}))
+    return flaw_of_headers(request.get("headers", {}))
 
 
 def _encoded(fields: Mapping[str, object]) -> str:

@@ -10,11 +10,11 @@ from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, 
 from dataclasses import dataclass
 from http.client import HTTPException
 from typing import TypeVar
-from urllib.parse import urlencode
+from urllib.parse import quote, urlencode
 
 from . import exact
 from .errors import BusError, Inconsistent, LogReplaced, Lost, Refused, Unanswered, log
-from .events import Event, Frame, History, Mark, NewEvent, Receipt, is_name
+from .events import Draft, Event, Frame, History, Mark, NewEvent, Receipt, is_name
 from .guards import Guards
 from .invalid_keys import InvalidKey
 from .link import FINAL, Busy, Link, answer, refusal
@@ -33,7 +33,7 @@ KEYS_NAMED_MAX = 3
 BEYOND_ALL_VERSIONS = 1 << 62
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True)
 class Page:
     """Events of a key, its version, whether more events follow, and where the log ended."""
 
@@ -111,12 +111,15 @@ class Client:
     async def repeated(self, attempt: Callable[[], Awaitable[T]]) -> T:
         """Makes an attempt over each connection, until one is answered."""
         while True:
-            await self.link.usable()
-            with contextlib.suppress(Lost):
+            if not self.link.is_usable:
+                await self.link.usable()
+            try:
                 return await attempt()
+            except Lost:
+                continue
 
     async def publish(
-        self, events: Sequence[NewEvent], guards: Guards, check: Callable[[], None] = lambda: None, *, is_well_formed: bool = False
+        self, events: Sequence[NewEvent | Draft], guards: Guards, check: Callable[[], None] = lambda: None, *, is_well_formed: bool = False
     ) -> list[Receipt]:
         """`check` runs before each attempt, and raises if the events must not be sent any more."""
         frame = {"kind": "publish", "events": [event.to_frame(self.source) for event in events], **guards.to_frame()}
@@ -172,7 +175,7 @@ class Client:
         return [self._event(event) for event in page["events"]], page["next_place"]
 
     async def event(self, id: str) -> Event | None:
-        target = f"/v1/events?{urlencode({'id': id})}"
+        target = f"/v1/events?id={quote(id)}"
         page = await self.repeated(lambda: self._get_small(target))
         return self._event(page["events"][0]) if page["events"] else None
 

@@ -12,6 +12,7 @@ import contextlib
 import math
 import random
 import time
+from collections.abc import Awaitable
 from dataclasses import dataclass, field, replace
 
 from . import calls, ids, key_lifetime
@@ -30,8 +31,11 @@ from .key_lifetime import FOR_EVER, KEY_FORGOTTEN, LIFETIME_MISSING, Histories
 from .lanes import Delivery, Pause
 from .outside import Outside, Reply
 from .pace import Pace
+from .reads import Reads
 from .recall import GiveBack, Recall
+from .side_tasks import detached_context
 from .step import Step
+from .turns import Turn
 from .wire import GIVE_BACK, PAUSES_GRANTED, Settings
 
 PAUSE_FIRST, PAUSE_MAX = 0.2, 30.0
@@ -160,8 +164,17 @@ class Courier(Instance[None]):
     async def _handle(self, delivery: Delivery) -> None:
         self._progress_of(delivery.event).doubt.note_delivery(delivery, self._bus_past)
         await super()._handle(delivery)
-        self._attempts.pop(Mark.of(delivery.event), None)
-        self._progress.pop(Mark.of(delivery.event), None)
+        self._attempts.pop(mark := Mark.of(delivery.event), None)
+        self._progress.pop(mark, None)
+
+    def _step_for(self, event: Event, turn: Turn[None]) -> Awaitable[Step[None]]:
+        """A courier reads no state and runs no handler of the user. So its step needs no turn, and no task of its own."""
+        reads = Reads(self.states, {})
+        return Step(self.source, reads.cached, reads.together)._take(lambda step: self._answer(event, step), self._answer, event)
+
+    def _event(self, frame: Frame) -> Event:
+        """Whole numbers are exact as they are, and only other ones need to be decimals."""
+        return Event.of_frame(frame)
 
     async def _answer(self, event: Event, step: Step[None]) -> None:
         if await self._answered.has(event):
@@ -219,9 +232,12 @@ class Courier(Instance[None]):
 
     async def _has_turn(self, call: Frame, progress: _Progress) -> bool:
         """Waits for it, unless the call expires first."""
-        began = time.monotonic()
+        began, within = time.monotonic(), progress.left(call.get("expiry_ms", math.inf))
+        if not self._pace.has_limit:
+            self._recall.check()
+            return within > 0
         async with self._recall.interrupting():
-            has_turn = await self._pace.admits(progress.left(call.get("expiry_ms", math.inf)))
+            has_turn = await self._pace.admits(within)
         progress.deadline_ms += (time.monotonic() - began) * 1000
         return has_turn
 
@@ -336,7 +352,7 @@ class Courier(Instance[None]):
             del self._attempts[oldest]
             if oldest in self._progress:
                 self._progress[oldest].doubt.may_have_acted = True
-        attempt = self._attempts[Mark.of(event)] = asyncio.create_task(self._attempt(event, progress))
+        attempt = self._attempts[Mark.of(event)] = asyncio.create_task(self._attempt(event, progress), context=detached_context())
         self._pace.count(attempt)
         return attempt
 

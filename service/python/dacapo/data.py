@@ -32,7 +32,7 @@ def plain(value: Any) -> Any:
     match value:
         # The test for a `dict` is much quicker.
         case dict() | Mapping():
-            return {name if type(name) is str else _name(name): item if type(item) is str else plain(item) for name, item in value.items()}
+            return {name if type(name) is str else _name(name): item if type(item) in _SCALARS else plain(item) for name, item in value.items()}
         case list() | tuple():
             return [plain(item) for item in value]
         case Enum() | _StandIn():
@@ -69,13 +69,13 @@ def with_stand_ins(value: Any, forgotten: Sequence[str]) -> Any:
 
 def typed(value: Any, kind: Any, place: str) -> Any:
     """The reverse of `plain`. Fields that a dataclass does not have are left out: a later release may have added them."""
-    origin, arguments = get_origin(kind) or kind, get_args(kind)
     if isinstance(value, _StandIn):
         with contextlib.suppress(ValueError):
             return typed(value.value, kind, place)
         return None
     if kind in (Any, object) or type(value) is kind:
         return plain(value) if type(value) is dict else value
+    origin, arguments = get_origin(kind) or kind, get_args(kind)
     if alias := getattr(kind, "__supertype__", None) or getattr(kind, "__value__", None):
         return typed(value, alias, place)
     if origin in (Union, UnionType):

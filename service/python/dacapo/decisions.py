@@ -21,7 +21,7 @@ from .client import AwaitedKeys
 from .data import plain
 from .definition import Decision
 from .errors import Declined, Inconsistent, Unanswered
-from .events import Event, NewEvent, Receipt, is_name, new_id
+from .events import Draft, Event, Receipt, is_name, new_id
 from .guards import Guards
 from .instance import Instance
 from .invalid_keys import check_written_key
@@ -52,7 +52,7 @@ class Decided:
     is_repeat: bool
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True)
 class Terms:
     """What a call of `decide` asks for. One that keeps its result has an id."""
 
@@ -85,7 +85,7 @@ class RequestNames:
         self.key = f"request-{self.correlation}"
         self._route, self._id = route, id
 
-    def answer(self, step: Step[S], status: int = 200, body: object = None, record: Record | None = None, expires: bool = False) -> NewEvent:
+    def answer(self, step: Step[S], status: int = 200, body: object = None, record: Record | None = None, expires: bool = False) -> Draft:
         """The event that keeps its answer. Only one that `expires` may have a digest of secrets."""
         read = {"read": step._read} if step._read else {}
         request = {"method": "POST", "route": self._route, "key": self._id, **read, "emitted": len(step._events)}
@@ -96,7 +96,7 @@ class RequestNames:
                 request |= {"secret_fields": secret_fields}
             if expires and (record.has_secret or secret_fields):
                 answer["secret_hash"] = record.secret_hash(self.key)
-        return NewEvent(REQUEST_ANSWERED, self.key, answer | {"request": request}, expectation=0)
+        return Draft(REQUEST_ANSWERED, self.key, answer | {"request": request}, expectation=0)
 
 
 class Decisions(Generic[S]):
@@ -148,7 +148,7 @@ class Decisions(Generic[S]):
         definition = self.instance.definition
         return Step(definition.name, reads.current, reads.together, definition.outsides, folded=self.instance.states.counted_types(), reads=reads)
 
-    async def commit(self, events: list[NewEvent], guards: Guards) -> list[Receipt]:
+    async def commit(self, events: list[Draft], guards: Guards) -> list[Receipt]:
         era = self.instance.era
 
         def check() -> None:

@@ -6,7 +6,7 @@ import re
 import secrets
 import time
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, fields, make_dataclass
 from datetime import UTC, datetime, timedelta
 from typing import Any, NamedTuple, Self, TypeVar, cast
 
@@ -61,6 +61,24 @@ class NewEvent:
     attributes: Mapping[str, str] | None = None
 
     def to_frame(self, source: str | None) -> Frame:
+        draft = Draft(self.type, self.key, plain(self.data), self.id, self.expectation, self.correlation, self.causation, self.attributes)
+        return draft.to_frame(source)
+
+
+@dataclass(slots=True)
+class Draft:
+    """A `NewEvent` within the client, such as one that a step has emitted. Its data is a `plain` copy, so it is not copied again."""
+
+    type: str
+    key: str
+    data: Any = None
+    id: str = ""
+    expectation: int | None = None
+    correlation: str | None = None
+    causation: str | None = None
+    attributes: Mapping[str, str] | None = None
+
+    def to_frame(self, source: str | None) -> Frame:
         given = {
             "id": self.id,
             "type": self.type,
@@ -69,7 +87,7 @@ class NewEvent:
             "correlation": self.correlation,
             "causation": self.causation,
             "source": source,
-            "data": plain(self.data),
+            "data": self.data,
             "attributes": dict(self.attributes) if self.attributes else None,
         }
         return {name: value for name, value in given.items() if value is not None}
@@ -91,10 +109,9 @@ class Event:
     causation: str | None = None
     attributes: Mapping[str, str] = field(default_factory=dict)
 
-    @classmethod
-    def of_frame(cls, frame: Frame) -> Self:
-        fields = (*_required_of_frame(frame), frame.get("data"), frame.get("causation"), frame.get("attributes", {}))
-        return cls(*fields)
+    @staticmethod
+    def of_frame(frame: Frame) -> "Event":
+        return _frozen(_Unfrozen(*_required_of_frame(frame), frame.get("data"), frame.get("causation"), frame.get("attributes", {})))
 
     @property
     def happened(self) -> int:
@@ -112,8 +129,17 @@ class Event:
 
     def _with_data(self, data: Any) -> "Event":
         """Each fold needs such a copy, and `dataclasses.replace` is slow."""
-        fields = (*_required_of_event(self), data, self.causation, self.attributes)
-        return Event(*fields)
+        return _frozen(_Unfrozen(*_required_of_event(self), data, self.causation, self.attributes))
+
+
+# A frozen dataclass sets each field by a call. So an event is built as this class, which has the same slots, in a third of the time.
+_Unfrozen = make_dataclass("_Unfrozen", [it.name for it in fields(Event)], slots=True, repr=False, eq=False)
+
+
+def _frozen(unfrozen: Any) -> Event:
+    unfrozen.__class__ = Event
+    event: Event = unfrozen
+    return event
 
 
 def _own_time(text: str) -> int | None:

@@ -12,7 +12,7 @@ from .changes import Appended, checkpoint_of, mark_in
 from .data import plain
 from .definition import Decision, Tick
 from .errors import Inconsistent, Refused
-from .events import Event, NewEvent, listed
+from .events import Draft, Event, NewEvent, listed
 from .read_models import ReadModel, awaited
 from .service import Service
 from .step import Known, S, Step
@@ -160,7 +160,7 @@ class Fixture(Generic[S]):
             raise Inconsistent(event.key, head)
         return known or self._append(event, "test", None)
 
-    def _append(self, event: NewEvent, source: str, cause: Event | None, correlation: str | None = None) -> Event:
+    def _append(self, event: NewEvent | Draft, source: str, cause: Event | None, correlation: str | None = None) -> Event:
         frame = {"correlation": correlation or event.id} | exact.loads(exact.dumps(event.to_frame(source)), self._numbers)
         frame |= {"correlation": cause.correlation, "causation": cause.id} if cause else {}
         place = {"position": len(self.events) + 1, "version": sum(it.key == event.key for it in self.events) + 1, "time": self.time}

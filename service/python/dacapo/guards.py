@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 GUARDS_MAX = 1024
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True)
 class Guards:
     versions: Mapping[str, int]
     only_keys: Sequence[str] = ()

@@ -5,6 +5,8 @@ import time
 from collections import deque
 from collections.abc import Awaitable, Callable
 
+from .side_tasks import detached_context
+
 # When handlers have kept the loop for so many seconds, the others wait for its next turn.
 SLICE = 0.02
 
@@ -50,15 +52,16 @@ class Handlers:
 
     async def pace(self) -> None:
         """To be awaited before the user's code runs. Those who wait go on in order, so that busy keys cannot take every slice."""
-        self._waiting.append(place := object())
-        try:
-            while self._waiting[0] is not place or self._is_slice_spent():
-                await asyncio.sleep(0)
-        finally:
-            self._waiting.remove(place)
+        if self._waiting or self._is_slice_spent():
+            self._waiting.append(place := object())
+            try:
+                while self._waiting[0] is not place or self._is_slice_spent():
+                    await asyncio.sleep(0)
+            finally:
+                self._waiting.remove(place)
         if self._slice_began is None:
             self._slice_began = time.monotonic()
-            asyncio.get_running_loop().call_soon(self._end_slice)
+            asyncio.get_running_loop().call_soon(self._end_slice, context=detached_context())
 
     def _is_slice_spent(self) -> bool:
         return self._slice_began is not None and time.monotonic() > self._slice_began + SLICE

@@ -3,10 +3,11 @@
 import functools
 import hashlib
 import re
+import struct
 from collections import Counter
 from dataclasses import replace
 
-from .events import NewEvent
+from .events import Draft
 
 CALL_REQUESTED = "CallRequested."
 # The attribute that all versions of a public event share. On a call it is the default idempotency key.
@@ -20,8 +21,10 @@ _MULTIPLIER = 0x9E37_79B9_7F4A_7C15
 
 def digest(*parts: str | int, seeds: tuple[int, int] = (0x0DAC_A901, 0x0DAC_A902)) -> str:
     """32 hexadecimal digits: `digest_of` of `dacapo-core` with two seeds."""
-    words = [word for part in parts for word in _words(part)]
-    return "".join(f"{_mixed(seed, words):016x}" for seed in seeds)
+    words: list[int] = []
+    for part in parts:
+        words += _words(part)
+    return f"{_mixed(seeds[0], words):016x}{_mixed(seeds[1], words):016x}"
 
 
 def step_name(service: str, cause: str) -> str:
@@ -35,7 +38,7 @@ def spare_name(service: str, kind: str, cause: str) -> str:
     return f"{service}-{digest(kind, service, cause)}"
 
 
-def of_tick(service: str, correlation: str, events: list[NewEvent]) -> list[NewEvent]:
+def of_tick(service: str, correlation: str, events: list[Draft]) -> list[Draft]:
     """Names the events of a tick. After a restore each has its former id, even if other keys are due then."""
     places, named = Counter[tuple[str, str]](), []
     for event in events:
@@ -45,18 +48,14 @@ def of_tick(service: str, correlation: str, events: list[NewEvent]) -> list[NewE
     return named
 
 
-def with_facts(service: str, parent: str, events: list[NewEvent]) -> list[NewEvent]:
+def with_facts(service: str, parent: str, events: list[Draft]) -> list[Draft]:
     """Names the public events among what a handler has emitted. `parent` stands for the handled event."""
     places: dict[str, int] = {}
-
-    def named(event: NewEvent) -> NewEvent:
-        place, fact = places.get(event.type, 0), None
-        places[event.type] = place + 1
+    for event in events:
         if len(stream := without_version(event.type)) < len(event.type) and not event.type.startswith(CALL_REQUESTED):
-            fact = digest("fact", 2, without_version(service), stream, parent, place)
-        return replace(event, attributes={FACT: fact}) if fact else event
-
-    return [named(event) for event in events]
+            place = places[event.type] = places.get(event.type, -1) + 1
+            event.attributes = {FACT: digest("fact", 2, without_version(service), stream, parent, place)}
+    return events
 
 
 @functools.lru_cache(maxsize=1024)
@@ -78,7 +77,7 @@ def _words(part: str | int) -> list[int]:
     if isinstance(part, int):
         return [part]
     text = part.encode()
-    *whole, rest = (int.from_bytes(text[at : at + 8], "little") for at in range(0, len(text) + 1, 8))
+    *whole, rest = struct.unpack_from(f"<{len(text) // 8 + 1}Q", text + bytes(8))
     return [*whole, (rest ^ len(text) << 56) & _MASK, 0xFF]
 
 

@@ -218,7 +218,7 @@ class Instance(Client, Generic[S]):
         name = ids.step_name(self.source, event.id)
         with Turn(self.turns, self.states, self, self.turns_of_decisions) as turn:
             while True:
-                step = await turn.step(lambda reads: self._run(event, reads))
+                step = await self._step_for(event, turn)
                 sent = self._complete(delivery, step, name)
                 answer = await delivery.answers.get()
                 if answer.get("reason") in ids.TAKEN and await self._is_of_another(name, event):
@@ -230,6 +230,9 @@ class Instance(Client, Generic[S]):
                     return
                 if answer["kind"] != "conflict":
                     raise Refused(answer.get("reason") or answer["code"], answer["message"])
+
+    def _step_for(self, event: Event, turn: Turn[S]) -> Awaitable[Step[S]]:
+        return turn.step(lambda reads: self._run(event, reads))
 
     def _fold_own(self, delivery: Delivery, sent: Frame, produced: Frame) -> None:
         """Takes an event of a completion into its key's state, if that is at hand and lacks nothing before it."""

@@ -8,7 +8,7 @@ from dataclasses import replace
 from itertools import dropwhile
 
 from . import lineages
-from .events import Event, NewEvent
+from .events import Draft, Event
 from .ids import CALL_REQUESTED, digest, mark_version, version_in, without_version
 
 # The keyed fact, `/`, and the number of versions that share it.
@@ -24,7 +24,7 @@ def of(event: Event, taken: Iterable[str]) -> str | None:
     return name if slash else None
 
 
-def assigned(service: str, handled: Event, events: list[NewEvent]) -> list[NewEvent]:
+def assigned(service: str, handled: Event, events: list[Draft]) -> list[Draft]:
     """What a handler has emitted, with keyed facts for the public events."""
     streams = _facts_by_stream(events)
     if not streams or version_in(service):
@@ -41,7 +41,7 @@ def assigned(service: str, handled: Event, events: list[NewEvent]) -> list[NewEv
     return named
 
 
-def _facts_by_stream(events: list[NewEvent]) -> dict[str, dict[int, list[int]]]:
+def _facts_by_stream(events: list[Draft]) -> dict[str, dict[int, list[int]]]:
     """For each type without its version, and each place, the indices of the versions that stand there."""
     streams: dict[str, dict[int, list[int]]] = {}
     places: dict[str, int] = {}
@@ -54,7 +54,7 @@ def _facts_by_stream(events: list[NewEvent]) -> dict[str, dict[int, list[int]]]:
     return streams
 
 
-def _is_on_key_of(handled: Event, event: NewEvent) -> bool:
+def _is_on_key_of(handled: Event, event: Draft) -> bool:
     """Whether the key is that of the handled event, alone or behind the version, as `orders.v1/cart-7` is for `cart-7`."""
     _, _, rest = mark_version(event.key, event.type).partition("\t")
     return handled.key in (event.key, rest[1:])

@@ -10,6 +10,7 @@ from .client import Client
 from .errors import BusError, Lost, described, log
 from .events import Event, Frame
 from .ids import CALL_REQUESTED
+from .inbox import Inbox
 from .link import refusal
 
 
@@ -20,7 +21,7 @@ class Delivery:
     previous: int
     generation: int
     """That of the states when it came."""
-    answers: asyncio.Queue[Frame] = field(default_factory=asyncio.Queue)
+    answers: Inbox[Frame] = field(default_factory=Inbox)
     is_completed: bool = False
 
     def frame(self, kind: str) -> Frame:
@@ -56,9 +57,9 @@ class Lanes:
     def take(self, delivery: Delivery) -> None:
         key, position = delivery.event.key, delivery.event.position
         # An event that comes again voids the deliveries that came after it before.
-        queued = self._lanes[key].deliveries if key in self._lanes else []
-        if void := next((other for other in queued if other.event.position >= position), None):
-            self._drop(void)
+        queued = self._lanes[key].deliveries if key in self._lanes else None
+        if queued and queued[-1].event.position >= position:
+            self._drop(next(other for other in queued if other.event.position >= position))
         self._open[position] = delivery
         if lane := self._lanes.get(key):
             lane.deliveries.append(delivery)
@@ -73,7 +74,7 @@ class Lanes:
                 log.warning("the bus refuses an answer to the delivery at %s: %s", frame["position"], refusal(frame))
         elif frame["kind"] != "fenced":
             delivery.is_completed |= frame["kind"] == "completed"
-            delivery.answers.put_nowait(frame)
+            delivery.answers.put(frame)
         # An `extend` that has crossed the completion is fenced, too. That says nothing of the deliveries behind it.
         elif not delivery.is_completed:
             self._drop(delivery)

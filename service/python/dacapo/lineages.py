@@ -8,7 +8,7 @@ Default idempotency keys derive from it. docs/FORMATS.md has the formulas.
 
 import hashlib
 
-from .events import Event, NewEvent
+from .events import Draft, Event
 from .ids import CALL_REQUESTED
 from .schedule import SET
 
@@ -23,7 +23,7 @@ def of(event: Event) -> str | None:
     return lineage if separator and event.id.endswith(end_of_id) else None
 
 
-def assigned(service: str, cause: Event | str, events: list[NewEvent], *, is_personal: bool, is_tick: bool = False) -> list[NewEvent]:
+def assigned(service: str, cause: Event | str, events: list[Draft], *, is_personal: bool, is_tick: bool = False) -> list[Draft]:
     """A step's events with their lineages. They have their ids already. `cause` is the handled event, or a correlation."""
     if isinstance(cause, Event) and cause.type == CALL_REQUESTED + service and len(events) == 1:
         of_call = of(cause)
@@ -45,7 +45,7 @@ class _Step:
         self._service, self._parent = service, parent
         self._places: dict[str, int] = {}
 
-    def name(self, event: NewEvent, details: list[str]) -> str:
+    def name(self, event: Draft, details: list[str]) -> str:
         kind = "\n".join([f"{self._parent}\n{self._service}\n{event.type}\n{event.key}", *details])
         return _derive(f"{kind}\n{self._next_place(kind)}")
 
@@ -62,7 +62,7 @@ def parent_of(cause: Event | str) -> str:
     return of(cause) or cause.id
 
 
-def _details(event: NewEvent, is_personal: bool) -> list[str]:
+def _details(event: Draft, is_personal: bool) -> list[str]:
     """What tells a timer or call from the others on its key. It is empty for any other event."""
     if event.type == SET:
         match event.data:
@@ -80,7 +80,6 @@ def _derive(description: str) -> str:
     return hashlib.sha256(description.encode(errors="replace")).hexdigest()[:32]
 
 
-def _with_lineage(event: NewEvent, lineage: str) -> NewEvent:
-    attributes = {**(event.attributes or {}), LINEAGE: f"{lineage}@{event.id[-_ID_CHARS:]}"}
-    # Every emitted event comes here, and `dataclasses.replace` is slow.
-    return NewEvent(event.type, event.key, event.data, event.id, event.expectation, event.correlation, event.causation, attributes)
+def _with_lineage(event: Draft, lineage: str) -> Draft:
+    event.attributes = {**(event.attributes or {}), LINEAGE: f"{lineage}@{event.id[-_ID_CHARS:]}"}
+    return event

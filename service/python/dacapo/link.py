@@ -12,13 +12,14 @@ from websockets import InvalidStatus, WebSocketException
 from . import exact
 from .errors import BusError, Lost, Refused, log
 from .events import Frame
+from .inbox import Inbox
 from .wire import GIVE_BACK, MESSAGE_BYTES_MAX, NOTICE, PAUSES_GRANTED, Settings, Wire
 
 REDIRECTS_MAX = 4
 # Only a person can help against these.
 FINAL = {"unauthorized", "forbidden", "types_differ", "superseded", "reserved", "malformed"}
 
-Answers = asyncio.Queue[Frame | None]
+Answers = Inbox[Frame | None]
 
 
 def origin(address: str) -> str:
@@ -124,7 +125,7 @@ class Link:
             raise Lost()
         number = next(self._numbers)
         self.send(frame | {"request": number}, is_well_formed=is_well_formed)
-        return number, self._answers.setdefault(number, asyncio.Queue())
+        return number, self._answers.setdefault(number, Inbox())
 
     def forget(self, number: int) -> None:
         self._answers.pop(number, None)
@@ -176,13 +177,13 @@ class Link:
                     self._hear(frame)
                 # Otherwise whoever asked has given up.
                 elif answers := self._answers.get(frame["request"]):
-                    answers.put_nowait(frame)
+                    answers.put(frame)
 
     def _end(self) -> None:
         self.wire = None
         self._usable.clear()
         for answers in self._answers.values():
-            answers.put_nowait(None)
+            answers.put(None)
         self._answers.clear()
         self._lose()
 

@@ -34,7 +34,7 @@ Headers = Mapping[str, str] | Callable[[], Mapping[str, str] | Awaitable[Mapping
 HeadersOfCall = Callable[[Event], Mapping[str, str] | Awaitable[Mapping[str, str]]]
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True)
 class Reply:
     """How an attempt has ended."""
 
@@ -70,6 +70,7 @@ class Outside:
             raise ValueError(f"the outside {name}: {why}")
         self.rate, self.at_once, self.key_lifetime = rate, at_once, key_lifetime
         self.name, self._url, self._tls, self._holds_unauthorized = name, url, tls, hold_unauthorized
+        self._base = quote(url.path or "/", safe="/%:@!$&'()*+,;=")
         self._headers = {} if callable(headers) else _in_lower_case(headers)
         self._header_functions: list[HeadersOfCall] = [lambda _: headers()] if callable(headers) else []
         self._header_functions += [headers_for] if headers_for else []
@@ -96,7 +97,7 @@ class Outside:
             # It may name a secret, so it stays out of the log of the bus.
             log.error("the function for the headers of %s failed: %r", self.name, error)
             return Reply(Outcome(error="the function for its headers failed"), "lacks headers")
-        base, path = quote(self._url.path or "/", safe="/%:@!$&'()*+,;="), request["path"]
+        base, path = self._base, request["path"]
         # The path `/` is the address itself, such as that of a webhook.
         target = base + path[1:] if path[1:2] in ("", "?") else base.rstrip("/") + path
         headers = {"user-agent": "dacapo", **request.get("headers", {}), **own_headers, self.header_names.of_key: request["idempotency_key"]}

@@ -25,14 +25,13 @@ def flaw_of_pace(rate: float | None, at_once: int | None) -> str | None:
 class Pace:
     def __init__(self, rate: float | None, at_once: int | None) -> None:
         self._gap, self._at_once = 1 / rate if rate else 0, at_once or math.inf
+        self.has_limit = bool(rate or at_once)
         self._next = -math.inf
         self._line = asyncio.Lock()
         self._under_way: set[asyncio.Task[Any]] = set()
 
     async def admits(self, within: float) -> bool:
         """Waits in line, for at most so many seconds. If it is true, call `count` before anything else is awaited."""
-        if not self._gap and self._at_once == math.inf:
-            return within > 0
         try:
             async with asyncio.timeout(within if math.isfinite(within) else None), self._line:
                 while len(self._under_way) >= self._at_once:
@@ -44,6 +43,7 @@ class Pace:
         return within > 0
 
     def count(self, attempt: asyncio.Task[Any]) -> None:
-        self._next = time.monotonic() + self._gap
-        self._under_way.add(attempt)
-        attempt.add_done_callback(self._under_way.discard)
+        if self.has_limit:
+            self._next = time.monotonic() + self._gap
+            self._under_way.add(attempt)
+            attempt.add_done_callback(self._under_way.discard)

@@ -42,7 +42,7 @@ class Recall:
     @contextlib.asynccontextmanager
     async def interrupting(self) -> AsyncIterator[None]:
         """Raises `GiveBack` if the calls are recalled before or during a wait."""
-        self._check()
+        self.check()
         try:
             async with asyncio.timeout(None) as wait:
                 self._waits.add(wait)
@@ -52,9 +52,9 @@ class Recall:
                     self._waits.discard(wait)
         except TimeoutError:
             raise GiveBack from None
-        self._check()
+        self.check()
 
-    def _check(self) -> None:
+    def check(self) -> None:
         if self._is_leaving or self._asked.is_set():
             raise GiveBack
 

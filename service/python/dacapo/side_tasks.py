@@ -8,8 +8,8 @@
 import asyncio
 import contextlib
 import weakref
-from collections.abc import Awaitable, Iterator
-from contextvars import ContextVar
+from collections.abc import Awaitable
+from contextvars import Context, ContextVar, copy_context
 from typing import Any, TypeVar
 
 T = TypeVar("T")
@@ -22,7 +22,14 @@ class _Marker:
     """A task has a copy of its creator's context. So this outlives a step's function only if something was started there."""
 
 
-_marker: ContextVar[_Marker] = ContextVar("dacapo_side_tasks")
+_marker: ContextVar[_Marker | None] = ContextVar("dacapo_side_tasks")
+
+
+def detached_context() -> Context:
+    """The context for a callback or task that the client itself begins within a step. The step would otherwise wait for it."""
+    context = copy_context()
+    context.run(_marker.set, None)
+    return context
 
 
 class SideTasks:
@@ -32,17 +39,15 @@ class SideTasks:
         self._open_reads = self._quiet_turns = 0
         self._no_read_is_open: asyncio.Event | None = None
 
-    @contextlib.contextmanager
-    def watching(self) -> Iterator[None]:
+    def __enter__(self) -> None:
         """The step's function runs within this."""
-        token = _marker.set(_Marker())
-        self._marker = weakref.ref(_marker.get())
-        try:
-            yield
-        finally:
-            # A coroutine that a closed loop has left behind ends in another context.
-            with contextlib.suppress(ValueError):
-                _marker.reset(token)
+        self._token = _marker.set(marker := _Marker())
+        self._marker = weakref.ref(marker)
+
+    def __exit__(self, *_: object) -> None:
+        # A coroutine that a closed loop has left behind ends in another context.
+        with contextlib.suppress(ValueError):
+            _marker.reset(self._token)
 
     async def read(self, reading: Awaitable[T]) -> T:
         self._readers[_current_task()] = None
@@ -56,7 +61,7 @@ class SideTasks:
 
     async def settled(self) -> None:
         """To be awaited when the function has returned."""
-        if not _current_task():
+        if not (self._open_reads or self._may_be_running()) or not _current_task():
             return
         # The function has had its chance to catch the errors of these.
         ended_before = {task for task in self._readers if task and task.done()}

@@ -3,14 +3,14 @@
 import contextlib
 import inspect
 from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from datetime import datetime, timedelta
 from typing import TYPE_CHECKING, Any, Generic, Self, TypeVar
 
 from . import calls, schedule, step_report
 from .data import plain
 from .errors import BusError, log
-from .events import Event, NewEvent, is_name, listed
+from .events import Draft, Event, is_name, listed
 from .guards import Guards, Reach, running
 from .ids import CALL_REQUESTED
 from .side_tasks import SideTasks
@@ -49,7 +49,7 @@ class Step(Generic[S]):
         self._service, self._known, self._outsides, self._at_event = name, known, outsides, at_event
         self._together, self._folded, self._reach = together, folded, Reach(name, reads)
         self._read: dict[str, int] = {}
-        self._events: list[NewEvent] = []
+        self._events: list[Draft] = []
         self._timers: dict[tuple[str, str], object] = {}
         self._result: Any = None
         self._has_seen_states = self._has_ended = self._has_succeeded = False
@@ -82,12 +82,7 @@ class Step(Generic[S]):
 
     def emit(self, type: str, key: str, data: Any = None) -> None:
         """Adds an event to what this step produces, with a copy of the data."""
-        if self._has_ended:
-            self._refuse_late(type, key)
-        else:
-            self._events.append(NewEvent(type, key, plain(data), id=""))
-            if self._report:
-                self._report.emitted(type, key)
+        self._add(Draft(type, key, plain(data)))
 
     def schedule(
         self,
@@ -167,10 +162,16 @@ class Step(Generic[S]):
         if "authorization" in call["request"].get("headers", {}):
             raise ValueError(f"the call to {outside} has the header Authorization, which would enter the log; give `outside` `headers_for`")
         calls.check(requested := plain({"call": call, "answer": answer}))
-        self.emit(f"{CALL_REQUESTED}{self._service}.{outside}", key, requested)
         attributes = self._outsides[outside].attributes() if isinstance(self._outsides, Mapping) else None
-        if attributes and not self._has_ended:
-            self._events[-1] = replace(self._events[-1], attributes=attributes)
+        self._add(Draft(f"{CALL_REQUESTED}{self._service}.{outside}", key, requested, attributes=attributes))
+
+    def _add(self, event: Draft) -> None:
+        if self._has_ended:
+            self._refuse_late(event.type, event.key)
+        else:
+            self._events.append(event)
+            if self._report:
+                self._report.emitted(event.type, event.key)
 
     def _guard(self, key: str, version: int) -> None:
         if self._has_ended:
@@ -196,7 +197,7 @@ class Step(Generic[S]):
             self._report = step_report.StepReport(self._service, handler or decision, event)
         token = running.set(self._reach)
         try:
-            with self._side_tasks.watching():
+            with self._side_tasks:
                 if inspect.isawaitable(result := decision(self)):
                     result = await result
             await self._side_tasks.settled()
@@ -219,8 +220,8 @@ class Step(Generic[S]):
         """The keys that it has read need no check, since the bus has taken them before."""
         return all(is_name(event.type) and is_name(event.key) for event in self._events)
 
-    def _demands(self, name: str) -> tuple[list[NewEvent], Guards]:
+    def _demands(self, name: str) -> tuple[list[Draft], Guards]:
         """Its events with their ids and expectations, and its guards."""
         guards = dict(self._read)
-        events = [NewEvent(it.type, it.key, it.data, f"{name}/{n}", guards.pop(it.key, None), attributes=it.attributes) for n, it in enumerate(self._events)]
+        events = [Draft(it.type, it.key, it.data, f"{name}/{n}", guards.pop(it.key, None), attributes=it.attributes) for n, it in enumerate(self._events)]
         return events, Guards(guards, () if self._reach.is_whole else list(self._read), list(self._folded))

@@ -17,6 +17,8 @@ from websockets.asyncio.client import ClientConnection, connect
 from . import exact
 from .errors import Lost
 from .events import Frame
+from .inbox import Inbox
+from .side_tasks import detached_context
 
 MESSAGE_BYTES_MAX = 4 << 20
 # A third of the shortest heartbeat deadline that a bus has by default.
@@ -109,7 +111,7 @@ class Wire:
         self._address, self._settings = address, settings
         self._home = asyncio.get_running_loop()
         self._loop = _new_loop_like(self._home) if has_threads() else self._home
-        self._inbox: asyncio.Queue[list[Frame] | Exception] = asyncio.Queue()
+        self._inbox: Inbox[list[Frame] | Exception] = Inbox()
         self._outbox, self._has_frames = Outbox(), asyncio.Event()
         # Whether the writer is sure to look into the outbox again.
         self._is_writer_woken = False
@@ -154,7 +156,7 @@ class Wire:
             return
         self._is_writer_woken = True
         if self._will_look_again and not self._home.is_closed():
-            self._home.call_soon(self._on_thread, self._has_frames.set)
+            self._home.call_soon(self._on_thread, self._has_frames.set, context=detached_context())
         else:
             # The caller's loop may block next.
             self._on_thread(self._has_frames.set)
@@ -172,7 +174,7 @@ class Wire:
     def _on_thread(self, work: Callable[[], object]) -> None:
         # If the thread has ended, `receive` tells why.
         with contextlib.suppress(RuntimeError):
-            self._loop.call_soon_threadsafe(work)
+            self._loop.call_soon_threadsafe(work, context=detached_context())
 
     def _run(self) -> None:
         with contextlib.closing(self._loop):
@@ -184,7 +186,7 @@ class Wire:
         why = error if isinstance(error, Exception) else Lost("it has closed the connection")
         # The program may have closed its loop without stopping the client.
         with contextlib.suppress(RuntimeError):
-            self._home.call_soon_threadsafe(self._inbox.put_nowait, why)
+            self._home.call_soon_threadsafe(self._inbox.put, why)
             self._home.call_soon_threadsafe(self._ended.set)
 
     async def _connect(self) -> None:
@@ -225,7 +227,7 @@ class Wire:
         for frame in frames:
             frame[MESSAGE_BYTES] = size
             self._note(frame)
-        self._home.call_soon_threadsafe(self._inbox.put_nowait, frames)
+        self._home.call_soon_threadsafe(self._inbox.put, frames)
 
     def _note(self, frame: Frame) -> None:
         match frame["kind"]:
