@@ -1,4 +1,4 @@
-"""The connections to one outside. Each has a thread, so a handler that blocks does not make an attempt miss its timeout.
+"""The connections to one outside. They are on the side loop, so a handler that blocks does not make an attempt miss its timeout.
 
 A request that gets no response may have arrived, also on a kept connection. So it is never sent again here, and a connection
 is used again only on request, and only where that is unlikely to put a call in doubt:
@@ -9,16 +9,21 @@ is used again only on request, and only where that is unlikely to put a call in 
 * No new connection waits long for its first response. Some servers serve only a few at a time, and a kept one holds up the rest.
 """
 
+import asyncio
 import contextlib
+import functools
+import ipaddress
 import math
-import queue
 import socket
 import ssl
-import threading
 import time
 from collections.abc import Callable
-from http.client import HTTPConnection
-from typing import Literal, Protocol
+from dataclasses import dataclass, field
+from urllib.parse import SplitResult
+
+from .calls import BODY_BYTES_MAX
+from .http1 import Connection, Response
+from .side_loop import SideLoop
 
 IDLE_MAX = 0.2
 # A new connection that has no response after so many seconds may be waiting behind a kept one.
@@ -26,79 +31,130 @@ HELD_UP_AFTER = 0.5
 # For so many seconds after a kept connection has failed, each attempt gets a new one.
 DISTRUST = 600.0
 
-Condition = Literal["reusable", "spent", "broken"]
+_default_tls = functools.cache(ssl.create_default_context)
 
 
-class Work(Protocol):
-    def run(self, connection: HTTPConnection) -> Condition: ...
+@dataclass(eq=False, slots=True)
+class Exchange:
+    """A request, and how far it has come."""
 
-    def end(self) -> None:
-        """Is called when the connection is free for the next work."""
+    request: bytes
+    ends_at: float
+    """On the clock of the loop."""
+    response: Response = field(default_factory=Response)
+    may_be_sent: bool = False
+    is_late: bool = False
+    error: Exception | None = None
 
 
 class Connections:
-    """There are at most as many as attempts were under way at once."""
+    """There are at most as many as attempts were under way at once. The private methods run on the thread."""
 
-    def __init__(self, make: Callable[[], HTTPConnection], *, are_kept: bool) -> None:
-        self._make, self._are_kept = make, are_kept
-        # The new connections that wait for their first responses, and since when.
-        self._unanswered: dict[HTTPConnection, float] = {}
-        # The idle threads with their inboxes, the latest last. Whoever takes one out decides what it does next.
-        self._idle: dict[threading.Thread, queue.SimpleQueue[Work]] = {}
+    def __init__(self, url: SplitResult, tls: ssl.SSLContext | None, *, are_kept: bool) -> None:
+        self._host, self._is_secure, self._tls, self._are_kept = url.hostname or "", url.scheme == "https", tls, are_kept
+        self._port, self._is_numeric = url.port or (443 if self._is_secure else 80), _is_numeric(self._host)
+        self._side: SideLoop | None = None
+        self._closed = asyncio.Event()
+        self._under_way: set[asyncio.Task[None]] = set()
+        self._looking_up: asyncio.Task[list[str]] | None = None
+        # The exchanges on new connections, with their beginnings. The oldest is first.
+        self._unanswered: dict[Exchange, float] = {}
+        # The idle connections, with their last moments and what closes them then. The latest is last.
+        self._idle: dict[Connection, tuple[float, asyncio.TimerHandle]] = {}
         self._distrusted_until = -math.inf
 
-    def begin(self, work: Work) -> None:
-        """Raises `RuntimeError` if no thread can be started."""
-        with contextlib.suppress(KeyError):
-            thread, inbox = self._idle.popitem()
-            # A fork leaves the threads behind.
-            if thread.is_alive():
-                return inbox.put(work)
-        threading.Thread(target=self._serve, args=(self._make(), work), name="dacapo-call", daemon=True).start()
+    async def carry_out(self, exchange: Exchange) -> None:
+        """Returns when the exchange has ended. Raises `RuntimeError` if no thread can be started."""
+        if not (side := self._side):
+            # The certificates take long to load, and the thread has heartbeats to send.
+            self._tls = (self._tls or _default_tls()) if self._is_secure else None
+            side = self._side = SideLoop(self._serve)
+            side.start()
+        ended = asyncio.Event()
+        side.call(self._begin, exchange, functools.partial(side.call_home, ended.set))
+        await ended.wait()
 
-    def _serve(self, connection: HTTPConnection, work: Work) -> None:
-        thread, inbox = threading.current_thread(), queue.SimpleQueue[Work]()
-        with contextlib.closing(connection):
-            while True:
-                self._run(connection, work)
-                self._idle[thread], idle_since = inbox, time.monotonic()
-                work.end()
-                try:
-                    work = inbox.get(timeout=IDLE_MAX)
-                except queue.Empty:
-                    if self._idle.pop(thread, None):
-                        return
-                    work = inbox.get()
-                if connection.sock and not self._may_reuse(connection.sock, idle_since):
-                    connection.close()
+    def close(self) -> None:
+        """Ends the exchanges that are under way."""
+        if self._side:
+            self._side.call(self._closed.set)
 
-    def _run(self, connection: HTTPConnection, work: Work) -> None:
-        was_kept = connection.sock is not None
-        if not was_kept:
-            self._unanswered[connection] = time.monotonic()
+    async def _serve(self) -> None:
+        await self._closed.wait()
+        while self._idle:
+            self._close_idle(next(iter(self._idle)))
+        if tasks := [task for task in (*self._under_way, self._looking_up) if task and task.cancel()]:
+            await asyncio.wait(tasks)
+
+    def _begin(self, exchange: Exchange, tell_end: Callable[[], None]) -> None:
+        def end(task: asyncio.Task[None]) -> None:
+            self._under_way.remove(task)
+            tell_end()
+
+        self._under_way.add(task := asyncio.create_task(self._run(exchange)))
+        task.add_done_callback(end)
+
+    async def _run(self, exchange: Exchange) -> None:
+        connection = kept = self._take_idle()
+        if not kept:
+            self._unanswered[exchange] = time.monotonic()
         try:
-            condition = work.run(connection)
+            async with asyncio.timeout_at(exchange.ends_at) as limit:
+                connection = kept or await self._connect()
+                exchange.may_be_sent = True
+                await connection.exchange(exchange.request, exchange.response, BODY_BYTES_MAX)
+        except Exception as error:
+            exchange.is_late, exchange.error = limit.expired(), error
+            if kept and not exchange.is_late:
+                self._distrusted_until = time.monotonic() + DISTRUST
         finally:
-            self._unanswered.pop(connection, None)
-        if condition == "broken" and was_kept:
-            self._distrusted_until = time.monotonic() + DISTRUST
-        if condition != "reusable" or not self._are_kept or self._is_any_held_up():
+            self._unanswered.pop(exchange, None)
+            if connection:
+                self._keep_or_close(connection)
+
+    async def _connect(self) -> Connection:
+        connect = functools.partial(asyncio.get_running_loop().create_connection, Connection, ssl=self._tls, server_hostname=self._tls and self._host)
+        *others, last = [self._host] if self._is_numeric else await self._addresses()
+        for address in others:
+            with contextlib.suppress(OSError):
+                return (await connect(address, self._port))[1]
+        return (await connect(last, self._port))[1]
+
+    async def _addresses(self) -> list[str]:
+        """A loop looks up only a few names at a time. So attempts that overlap share one look-up."""
+        if not self._looking_up or self._looking_up.done():
+            self._looking_up = asyncio.create_task(self._look_up())
+            # Its error counts as seen, also if all who wait for it have run out of time.
+            self._looking_up.add_done_callback(lambda task: task.cancelled() or task.exception())
+        return await asyncio.shield(self._looking_up)
+
+    async def _look_up(self) -> list[str]:
+        found = await asyncio.get_running_loop().getaddrinfo(self._host, self._port, type=socket.SOCK_STREAM)
+        return [str(address[0]) for *_, address in found]
+
+    def _take_idle(self) -> Connection | None:
+        while self._idle:
+            connection, (until, closing) = self._idle.popitem()
+            closing.cancel()
+            if connection.is_reusable and self._distrusted_until < time.monotonic() < until:
+                return connection
+            connection.close()
+        return None
+
+    def _keep_or_close(self, connection: Connection) -> None:
+        now = time.monotonic()
+        if self._are_kept and connection.is_reusable and now < next(iter(self._unanswered.values()), now) + HELD_UP_AFTER:
+            self._idle[connection] = now + IDLE_MAX, asyncio.get_running_loop().call_later(IDLE_MAX, self._close_idle, connection)
+        else:
             connection.close()
 
-    def _is_any_held_up(self) -> bool:
-        # Other threads change the original.
-        oldest = min(self._unanswered.copy().values(), default=math.inf)
-        return time.monotonic() >= oldest + HELD_UP_AFTER
-
-    def _may_reuse(self, kept: socket.socket, idle_since: float) -> bool:
-        return self._distrusted_until < time.monotonic() < idle_since + IDLE_MAX and _is_silent(kept)
+    def _close_idle(self, connection: Connection) -> None:
+        self._idle.pop(connection)[1].cancel()
+        connection.close()
 
 
-def _is_silent(kept: socket.socket) -> bool:
-    """Whether the other side has neither closed it nor sent anything."""
+def _is_numeric(host: str) -> bool:
     try:
-        kept.setblocking(False)
-        kept.recv(1)
-    except OSError as error:
-        return isinstance(error, BlockingIOError | ssl.SSLWantReadError)
-    return False
+        return bool(ipaddress.ip_address(host))
+    except ValueError:
+        return False

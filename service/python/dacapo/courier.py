@@ -100,6 +100,7 @@ class Courier(Instance[None]):
         # As decimals, the numbers in `about` come back as they were written.
         super().__init__(definition, options, replace(settings, numbers="decimal"))
         self._outside, self._pace = outside, Pace(outside.rate, outside.at_once)
+        self._connections = outside.connections()
         # The latest attempt of each call outlasts its delivery, since the event may come again.
         self._attempts: dict[Mark, asyncio.Task[Reply | None]] = {}
         self._progress: dict[Mark, _Progress] = {}
@@ -118,6 +119,7 @@ class Courier(Instance[None]):
         finally:
             while self._attempts:
                 self._attempts.popitem()[1].cancel()
+            self._connections.close()
 
     def _hello(self) -> Frame:
         notes = {"notes_attempts": True} if self._outside.key_lifetime == 0 else {}
@@ -367,7 +369,7 @@ class Courier(Instance[None]):
         key = call["request"].get("idempotency_key") or event.attributes.get(ids.FACT) or ids.digest(event.id, seeds=(1, 2))
         headers = calls.with_trace(call["request"].get("headers", {}), event.attributes)
         request = call["request"] | {"idempotency_key": key, "headers": headers}
-        return await self._outside.attempt(event, request, float(call["timeout_ms"]) / 1000)
+        return await self._outside.attempt(self._connections, event, request, float(call["timeout_ms"]) / 1000)
 
     async def _is_written_down(self, event: Event) -> bool:
         """The bus responds to a read when the note is durable. Before that, it takes the delivery back if it was not ours any more."""

@@ -3,8 +3,7 @@
 A response may carry cookies and tokens, and the log keeps an outcome for ever. So no header is kept unasked.
 """
 
-from collections.abc import Iterable
-from email.message import Message
+from collections.abc import Iterable, Mapping
 
 from .calls import TOKEN, flaw_of_headers
 from .errors import log
@@ -39,11 +38,11 @@ class HeaderNames:
             return f"it keeps {len(self._of_responses)} headers of responses, the limit is {_KEPT_HEADERS_MAX}; name fewer"
         return None
 
-    def kept(self, headers: Message) -> dict[str, str]:
+    def kept(self, headers: Mapping[str, list[str]]) -> dict[str, str]:
         """What an outcome keeps of a response's headers. Repeated ones are joined by commas."""
         kept = {}
         for name in filter(headers.__contains__, self._of_responses):
-            value = ", ".join(it.strip(" \t") for it in headers.get_all(name, []))
+            value = ", ".join(headers[name])
             if len(value) <= _KEPT_CHARS_MAX:
                 kept[name] = value
             else:

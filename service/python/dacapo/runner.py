@@ -12,9 +12,10 @@ from .errors import log
 from .health import Health
 from .instance import Instance, Options
 from .read_models import Follower
+from .side_loop import has_threads
 from .step import S
 from .timers import Ticker
-from .wire import Settings, has_threads
+from .wire import Settings
 
 
 class Runner(Instance[S]):
