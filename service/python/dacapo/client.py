@@ -151,7 +151,7 @@ class Client:
         async with self._reads:
             if wire is not self.link.wire:
                 raise Lost()
-            frame = {"kind": "read", "what": {"key": {"key": key, "after": after, "types": types}}}
+            frame = {"kind": "read", "what": {"key": {"key": key, "after": after, "types": list(types)}}}
             page = await self.link.ask(frame, is_well_formed=is_well_formed)
             self._reads.note(page[MESSAGE_BYTES])
         head = next((head["version"] for head in page.get("heads", ())), 0)

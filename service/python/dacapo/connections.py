@@ -113,12 +113,16 @@ class Connections:
                 self._keep_or_close(connection)
 
     async def _connect(self) -> Connection:
-        connect = functools.partial(asyncio.get_running_loop().create_connection, Connection, ssl=self._tls, server_hostname=self._tls and self._host)
         *others, last = [self._host] if self._is_numeric else await self._addresses()
         for address in others:
             with contextlib.suppress(OSError):
-                return (await connect(address, self._port))[1]
-        return (await connect(last, self._port))[1]
+                return await self._connect_to(address)
+        return await self._connect_to(last)
+
+    async def _connect_to(self, address: str) -> Connection:
+        name = self._host if self._tls else None
+        _, connection = await asyncio.get_running_loop().create_connection(Connection, address, self._port, ssl=self._tls, server_hostname=name)
+        return connection
 
     async def _addresses(self) -> list[str]:
         """A loop looks up only a few names at a time. So attempts that overlap share one look-up."""

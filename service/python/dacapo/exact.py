@@ -1,15 +1,31 @@
-"""JSON whose numbers stay exact: one that a float would change is a `Decimal`."""
+"""JSON whose numbers stay exact: one that a float would change is a `Decimal`.
+
+The module `json` defines what is read and written. If msgspec is installed, it does the usual cases in half of the time.
+"""
 
 import functools
 import json
+from collections.abc import Callable
 from decimal import Decimal
 from typing import Any, Literal
+
+try:
+    import msgspec.json
+
+    _HAS_MSGSPEC = True
+except ImportError:
+    _HAS_MSGSPEC = False
 
 Numbers = Literal["native", "decimal"]
 
 
 def loads(text: str | bytes, numbers: Numbers = "native") -> Any:
     """Whole numbers stay `int`, since versions and positions are among them; `as_data` goes on from there."""
+    if _HAS_MSGSPEC:
+        try:
+            return _quick_decoder(numbers)(text)
+        except ValueError:
+            pass
     return _decoder(numbers).decode(text if isinstance(text, str) else text.decode())
 
 
@@ -41,6 +57,13 @@ def dumps(value: object, *, ensure_ascii: bool = True) -> str:
 
 def for_wire(value: object) -> bytes:
     """As the bus gets it and counts it: in UTF-8, with an escape only for half a character, which the bus then refuses."""
+    if _HAS_MSGSPEC:
+        try:
+            # msgspec changes what JSON lacks: it writes NaN as null, and a `Decimal` as a text.
+            if msgspec.json.decode(encoded := msgspec.json.encode(value)) == value:
+                return encoded
+        except (TypeError, ValueError, ArithmeticError):
+            pass
     return dumps(value, ensure_ascii=False).encode(errors="backslashreplace")
 
 
@@ -51,7 +74,16 @@ def _encoder(ensure_ascii: bool) -> json.JSONEncoder:
 
 @functools.cache
 def _decoder(numbers: Numbers) -> json.JSONDecoder:
-    return json.JSONDecoder(parse_float=Decimal if numbers == "decimal" else _number)
+    return json.JSONDecoder(parse_float=_fraction_reader(numbers))
+
+
+@functools.cache
+def _quick_decoder(numbers: Numbers) -> Callable[[str | bytes], Any]:
+    return msgspec.json.Decoder(float_hook=_fraction_reader(numbers)).decode
+
+
+def _fraction_reader(numbers: Numbers) -> Callable[[str], float | Decimal]:
+    return Decimal if numbers == "decimal" else _number
 
 
 def _number(text: str) -> float | Decimal:

@@ -8,6 +8,7 @@ import gzip
 import logging
 import queue
 import random
+import socket
 import subprocess
 import sys
 import threading
@@ -16,15 +17,17 @@ import unittest
 from dataclasses import dataclass, field, replace
 from datetime import UTC, date, datetime, timedelta
 from decimal import Decimal
-from email.message import Message
 from typing import Literal, NamedTuple, NewType
-from unittest.mock import patch
+from unittest.mock import Mock, patch
+from urllib.parse import urlsplit
 from uuid import UUID
 
+import msgspec
 import pydantic
 from websockets.sync.server import serve
 
-from dacapo import BusError, Event, Fixture, Inconsistent, NewEvent, Outcome, Refused, Service, Unreadable, ids
+from dacapo import BusError, Event, Fixture, Inconsistent, NewEvent, Outcome, Refused, Service, Unreadable, exact, http1, ids
+from dacapo.connections import Connections, Exchange
 from dacapo.data import plain
 from dacapo.fold_report import canonical
 from dacapo.handlers import SLICE, Handlers
@@ -132,14 +135,35 @@ class Data(unittest.TestCase):
         event = replace(stored({"id": UUID(int=1), "bornOn": "(forgotten)", "limit": 1}), attributes={"forgotten": "bornOn"})
         self.assertRaisesRegex(ValueError, "allow None", event.data_as, Customer)
 
+    def test_json_is_the_same_with_and_without_msgspec(self):
+        def outcome(function, *arguments):
+            try:
+                return repr(function(*arguments))
+            except (TypeError, ValueError) as error:
+                return type(error)
+
+        def sent(value):
+            return exact.loads(exact.for_wire(value))
+
+        draw = random.Random(1)
+        texts = ["-0", "-0.0", "1E2", "1e400", "0.10", "NaN", "01", "[1,]", "", '"\\ud800"', '"\ud800"', '"\n"', '{"a":1,"a":2}', str(-(2**63) - 1), "9" * 400]
+        texts += [f"{draw.randint(-(10 ** draw.randint(0, 30)), 10**20)}{draw.choice(['', '.0', '.5', 'e-9', 'e300'])}" for _ in range(500)]
+        values = [float("nan"), -float("inf"), Decimal("1.50"), Decimal("sNaN"), 2**64, -0.0, 1e16, 1e-7, "\ud800\x7fé", (1,), {1: True}, UUID(int=1), b"", {1}]
+        values += [Size.LARGE, date.min, *(draw.random() * 10.0 ** draw.randint(-300, 300) for _ in range(500))]
+        cases = [(exact.loads, f"[{text}]", numbers) for text in texts for numbers in ("native", "decimal")] + [(sent, {"a": it}) for it in values]
+        with patch("msgspec.json.encode", wraps=msgspec.json.encode) as encode:
+            quick = [outcome(*case) for case in cases]
+        with patch.object(exact, "_HAS_MSGSPEC", False):
+            self.assertEqual((quick, encode.call_count), ([outcome(*case) for case in cases], len(values)))
+
     def test_a_body_of_any_bytes_is_decoded_or_kept(self):
         draw = random.Random(1)
         for _ in range(2000):
-            content, headers = draw.randbytes(draw.randint(1, 12)), Message()
-            headers["content-type"] = f"text/plain; charset={draw.choice(['utf-8', 'utf-16', 'odd', 'hex', 'utf-7'])}"
-            headers["content-encoding"] = draw.choice(["", "gzip", "deflate", "br"])
+            content, headers = draw.randbytes(draw.randint(1, 12)), {}
+            headers["content-type"] = [f"text/plain; charset={draw.choice(['utf-8', 'utf-16', 'odd', 'hex', 'utf-7'])}"]
+            headers["content-encoding"] = [draw.choice(["", "gzip", "deflate", "br"])]
             content = draw.choice([content, gzip.compress(content)[: draw.randint(1, 40)]])
-            outcome = decoded(headers, content)
+            outcome = decoded(http1.Response(200, headers, content))
             self.assertEqual(outcome.body.encode().decode(), outcome.body)
             if outcome.error:
                 self.assertEqual(outcome.content, content)
@@ -243,6 +267,12 @@ asyncio.run(main())"""
                 wire.send(text, is_well_formed=True)
                 self.assertEqual(heard.get(timeout=60), text)
             await wire.close()
+
+    async def test_a_step_that_has_read_does_not_wait_for_the_callbacks_of_the_client(self):
+        handlers, turns = Handlers(None), []
+        asyncio.get_running_loop().call_soon(turns.append, "the loop has turned")
+        await Fixture(Service("shop", int)).decide(lambda _: handlers.pace())
+        self.assertEqual(turns, [])
 
     async def test_a_key_whose_handlers_block_does_not_take_every_slice(self):
         handlers, order = Handlers(None), []
@@ -431,7 +461,7 @@ class Timers(unittest.IsolatedAsyncioTestCase):
 
 
 class KeptQueries(unittest.IsolatedAsyncioTestCase):
-    async def test_only_a_whole_200_with_its_length_is_taken(self):
+    async def test_only_a_whole_200_is_taken(self):
         whole = b"HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\n{}"
         chunked = b"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n2\r\n{}\r\n0\r\n\r\n"
 
@@ -443,8 +473,75 @@ class KeptQueries(unittest.IsolatedAsyncioTestCase):
         for response in (whole, whole[:-1], whole.replace(b"200", b"307"), chunked, b""):
             async with await asyncio.start_server(functools.partial(respond, response), "127.0.0.1", 0) as server:
                 queries = Queries(f"http://127.0.0.1:{server.sockets[0].getsockname()[1]}", None)
-                self.assertEqual(await queries.get("/", {}), b"{}" if response == whole else None)
+                self.assertEqual(await queries.get("/", {}), b"{}" if response in (whole, chunked) else None)
                 queries.close()
+
+
+class Http(unittest.IsolatedAsyncioTestCase):
+    OK, CHUNKED = b"HTTP/1.1 200 OK\r\n", b"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n"
+
+    async def read(self, sent: bytes, *, cut: int = 1 << 20, method: str = "POST", ends: bool = True):
+        """The response as far as it was read, whether it broke off, and whether its connection may be kept."""
+        connection, response = http1.Connection(), http1.Response()
+        connection.connection_made(Mock())
+        reading = asyncio.create_task(connection.exchange(http1.request(method, "host", "/", {}), response, 8))
+        for start in range(0, len(sent), cut):
+            connection.data_received(sent[start : start + cut])
+            await asyncio.sleep(0)
+        is_reusable = connection.is_reusable
+        connection.connection_lost(None if ends else ConnectionResetError())
+        [error] = await asyncio.gather(reading, return_exceptions=True)
+        self.assertIsInstance(error, OSError | None)
+        return response, error is not None, is_reusable
+
+    async def test_a_response_is_read_alike_however_it_is_cut(self):
+        for sent, body, is_kept in [
+            (self.OK + b"Content-Length: 2\r\nContent-Length: 2\r\n\r\nok", b"ok", True),
+            (b"HTTP/1.1 100 Continue\r\n\r\nHTTP/1.1 103 Hints\r\nLink: a\r\n\r\nHTTP/1.1 200\nCONTENT-LENGTH:2\n\nok", b"ok", True),
+            (self.CHUNKED + b"1;a=b\r\no\r\n01\r\nk\r\n0\r\nTrailer: a\r\n\r\n", b"ok", True),
+            (self.CHUNKED + b"2\r\nok\r\n0\r\n", b"ok", False),
+            (self.OK + b"Connection: Close\r\nContent-Length: 2\r\n\r\nok", b"ok", False),
+            (b"HTTP/1.0 200 OK\r\nContent-Length: 2\r\n\r\nok", b"ok", False),
+            (self.OK + b"Content-Length: -1\r\n\r\nok", b"ok", False),
+            (b"HTTP/1.1 204 No Content\r\nContent-Length: 2\r\n\r\n", b"", True),
+            (self.OK + b"Content-Length: 9\r\n\r\n", None, False),
+            (self.CHUNKED + b"8\r\n12345678\r\n1\r\n", None, False),
+            (self.OK + b"\r\n123456789", None, False),
+        ]:
+            for cut in (1, 2, 7, len(sent)):
+                response, is_broken, is_reusable = await self.read(sent, cut=cut)
+                self.assertEqual((response.body, is_broken, is_reusable), (body, False, is_kept), (sent, cut))
+
+    async def test_the_status_counts_wherever_a_response_breaks_off(self):
+        for whole in (self.OK + b"Content-Length: 2\r\n\r\nok", self.CHUNKED + b"2\r\nok\r\n0\r\n"):
+            for size in range(len(whole) + 1):
+                response, is_broken, _ = await self.read(whole[:size], ends=False)
+                self.assertEqual((response.status, is_broken), (200 if size >= len(self.OK) else None, size < len(whole)), size)
+        for wrong in (b"SSH-2.0\r\n", self.CHUNKED + b"-2\r\n", self.OK + b"a" * (http1.HEAD_BYTES_MAX + 1)):
+            self.assertTrue((await self.read(wrong))[1])
+
+    async def test_the_response_to_head_has_headers_and_no_body(self):
+        response, _, is_reusable = await self.read(self.OK + b"Content-Length: 2\r\nA: b\r\n c\r\na:\td \r\n\r\n", method="HEAD")
+        self.assertEqual((response.headers["a"], response.body, is_reusable), (["b c", "d"], b"", True))
+
+    def test_the_host_is_ascii_and_has_no_default_port(self):
+        hosts = {"https://zoë.example:443": "xn--zo-ija.example", "http://[::1]:80": "[::1]", "https://pay:80": "pay:80", "http://pay:8080": "pay:8080"}
+        self.assertEqual({url: http1.host_of(urlsplit(url)) for url in hosts}, hosts)
+
+    async def test_an_attempt_goes_on_while_the_loop_blocks(self):
+        with socket.create_server(("127.0.0.1", 0)) as server:
+            connections = Connections(urlsplit(f"http://localhost:{server.getsockname()[1]}"), None, are_kept=False)
+            self.addCleanup(connections.close)
+            exchange = Exchange(b"GET", asyncio.get_running_loop().time() + 60)
+            attempt = asyncio.create_task(connections.carry_out(exchange))
+            await asyncio.sleep(0)
+            server.settimeout(60)
+            with server.accept()[0] as peer:
+                self.assertEqual(peer.recv(9), b"GET")
+                peer.sendall(b"HTTP/1.1 204 No Content\r\n\r\n")
+                self.assertEqual(peer.recv(9), b"")
+            await attempt
+            self.assertEqual((exchange.response.status, exchange.error), (204, None))
 
 
 class Calls(unittest.IsolatedAsyncioTestCase):
