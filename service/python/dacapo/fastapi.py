@@ -186,12 +186,20 @@ async def _exchange(
 class _Server(uvicorn.Server):
     """Stops the service at once at a signal, and goes on listening until it has ended. So its keys move soon, and no connection is refused."""
 
+    _signalled: asyncio.Future[None] | None = None
+
     def handle_exit(self, sig: int, frame: FrameType | None) -> None:
         # The base class would raise the signal again in the end, so that an orderly stop looks like a kill.
         self.force_exit, self.should_exit = self.should_exit and sig == signal.SIGINT, True
+        if self._signalled:
+            self._signalled.get_loop().call_soon_threadsafe(self._signalled.cancel)
 
-    async def on_tick(self, counter: int) -> bool:
-        return await super().on_tick(counter) or self._state.dacapo_running.done()
+    async def main_loop(self) -> None:
+        """The base class looks for a signal ten times a second. Those are most wake-ups of an idle process, and a simulation pays for each."""
+        running, self._signalled = self._state.dacapo_running, asyncio.get_running_loop().create_future()
+        # The tick renews the header `Date`.
+        while not await self.on_tick(0) and not running.done():
+            await asyncio.wait([running, self._signalled], timeout=1, return_when=asyncio.FIRST_COMPLETED)
 
     async def shutdown(self, sockets: list[socket.socket] | None = None) -> None:
         self._state.dacapo_running.cancel()

@@ -12,8 +12,10 @@ import { type Frame, MESSAGE_BYTES_MAX, SILENCE_MAX_MS, type Token, isSame } fro
 
 takeBack();
 
-// A third of the shortest heartbeat deadline that a bus has by default.
+// Until a `welcome` tells the heartbeat deadline: a third of the shortest that a bus has by default.
 const PING_EVERY_MS = 500;
+// Timers may be early by their resolution, and a shorter wait would then repeat.
+const WAIT_MIN_MS = 10;
 // The socket is not read while so much waits for the link. Open deliveries and reads seldom reach it, so a handler may still block.
 const INBOX_BYTES_MAX = 64 << 20;
 
@@ -58,6 +60,7 @@ class Socket {
   /** The tokens of open deliveries, by their positions. */
   private readonly open = new Map<number, Token>();
   private silenceMaxMs = SILENCE_MAX_MS;
+  private pingEveryMs = PING_EVERY_MS;
   // When the bus and the link last gave a sign of life.
   private heard = 0;
   private pulse = 0;
@@ -127,6 +130,7 @@ class Socket {
     if (frame.kind === "welcome") {
       const extend = (token: Token, position: number) => this.socket.send(JSON.stringify({ kind: "extend", position, token }));
       this.silenceMaxMs = frame.heartbeat_deadline_ms;
+      this.pingEveryMs = this.silenceMaxMs / 3;
       this.extending ??= setInterval(() => this.open.forEach(extend), frame.delivery_deadline_ms / 3);
     }
   }
@@ -136,7 +140,9 @@ class Socket {
     if (this.heard < late && !this.socket.isPaused) return this.end({ why: "it has fallen silent" });
     if (this.pulse + this.blockedMaxMs < late) return this.end({ why: `this program's event loop was blocked for more than ${this.blockedMaxMs} ms` });
     this.socket.send('{"kind":"ping","nonce":0}');
-    this.pinging = setTimeout(() => this.ping(), Math.min(PING_EVERY_MS, this.silenceMaxMs / 3));
+    // The last wait ends when the silence is too long.
+    const leftMs = this.socket.isPaused ? Infinity : Math.max(this.heard - late, WAIT_MIN_MS);
+    this.pinging = setTimeout(() => this.ping(), Math.min(this.pingEveryMs, leftMs));
   }
 
   private end(end: End): void {
