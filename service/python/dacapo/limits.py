@@ -9,6 +9,7 @@ from typing import Any
 from . import exact
 from .errors import Refused
 from .events import NAME_RULE, Event, Frame, is_name
+from .invalid_keys import check_written_key
 from .wire import MESSAGE_BYTES_MAX
 
 DATA_BYTES_MAX = 1 << 20
@@ -60,7 +61,8 @@ def check_events(events: Sequence[Frame], log: Sequence[Event], personal: Sequen
         for name in (event.get("type"), event.get("key"), event["id"], *(event[it] for it in ("correlation", "causation") if it in event)):
             check_name(name)
         type, key, data = event["type"], event["key"], event.get("data")
-        if key.startswith("$") or event["id"].startswith("$") or type.startswith("$") and type not in ("$TimerSet", "$TimerCancelled"):
+        check_written_key(key)
+        if event["id"].startswith("$") or type.startswith("$") and type not in ("$TimerSet", "$TimerCancelled"):
             raise Refused("reserved", f"{type} on {key} has a name that begins with `$`, which is reserved for the bus; choose another")
         if type not in types[key] and len(types[key]) >= TYPES_PER_KEY_MAX and type != "$TimerCancelled":
             raise Refused("too_many_types", f"the key {key} has {TYPES_PER_KEY_MAX} types of events, which is the limit; use another key")

@@ -21,6 +21,8 @@ from .side_loop import SideLoop
 MESSAGE_BYTES_MAX = 4 << 20
 # Until a `welcome` tells the heartbeat deadline: a third of the shortest that a bus has by default.
 PING_EVERY = 0.5
+# However long the deadline is, since a gateway may drop an idle connection.
+PING_EVERY_MAX = 1.5
 # A loop's timers may be early by their resolution, and a shorter sleep would then repeat.
 SLEEP_MIN = 0.01
 SILENCE_MAX = 5.0
@@ -209,7 +211,7 @@ class Wire:
                 self._with_notice = self._arrived
             case "welcome":
                 self._silence_max = frame["heartbeat_deadline_ms"] / 1000
-                self._ping_every = self._silence_max / 3
+                self._ping_every = min(self._silence_max / 3, PING_EVERY_MAX)
                 self._extend_every = frame["delivery_deadline_ms"] / 3000
                 self._welcomed.set()
 

@@ -8,6 +8,8 @@ export const KEY_RULE = `${NAME_RULE}, and no \`$\` at the beginning`;
 const SHOWN_MAX = 80;
 
 export class InvalidKey extends Refused {
+  // Programs may tell errors by their names.
+  override readonly name: string = "Refused";
   // It may be personal, so a log of the error must not show it whole.
   readonly #key: unknown;
 

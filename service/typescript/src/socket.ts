@@ -14,6 +14,8 @@ takeBack();
 
 // Until a `welcome` tells the heartbeat deadline: a third of the shortest that a bus has by default.
 const PING_EVERY_MS = 500;
+// However long the deadline is, since a gateway may drop an idle connection.
+const PING_EVERY_MAX_MS = 1_500;
 // Timers may be early by their resolution, and a shorter wait would then repeat.
 const WAIT_MIN_MS = 10;
 // The socket is not read while so much waits for the link. Open deliveries and reads seldom reach it, so a handler may still block.
@@ -130,7 +132,7 @@ class Socket {
     if (frame.kind === "welcome") {
       const extend = (token: Token, position: number) => this.socket.send(JSON.stringify({ kind: "extend", position, token }));
       this.silenceMaxMs = frame.heartbeat_deadline_ms;
-      this.pingEveryMs = this.silenceMaxMs / 3;
+      this.pingEveryMs = Math.min(this.silenceMaxMs / 3, PING_EVERY_MAX_MS);
       this.extending ??= setInterval(() => this.open.forEach(extend), frame.delivery_deadline_ms / 3);
     }
   }
