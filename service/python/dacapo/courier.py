@@ -12,6 +12,7 @@ import contextlib
 import math
 import random
 import time
+from collections.abc import Awaitable
 from dataclasses import dataclass, field, replace
 
 from . import calls, ids, key_lifetime
@@ -30,8 +31,11 @@ from .key_lifetime import FOR_EVER, KEY_FORGOTTEN, LIFETIME_MISSING, Histories
 from .lanes import Delivery, Pause
 from .outside import Outside, Reply
 from .pace import Pace
+from .reads import Reads
 from .recall import GiveBack, Recall
+from .side_tasks import detached_context
 from .step import Step
+from .turns import Turn
 from .wire import GIVE_BACK, PAUSES_GRANTED, Settings
 
 PAUSE_FIRST, PAUSE_MAX = 0.2, 30.0
@@ -96,6 +100,7 @@ class Courier(Instance[None]):
         # As decimals, the numbers in `about` come back as they were written.
         super().__init__(definition, options, replace(settings, numbers="decimal"))
         self._outside, self._pace = outside, Pace(outside.rate, outside.at_once)
+        self._connections = outside.connections()
         # The latest attempt of each call outlasts its delivery, since the event may come again.
         self._attempts: dict[Mark, asyncio.Task[Reply | None]] = {}
         self._progress: dict[Mark, _Progress] = {}
@@ -114,6 +119,7 @@ class Courier(Instance[None]):
         finally:
             while self._attempts:
                 self._attempts.popitem()[1].cancel()
+            self._connections.close()
 
     def _hello(self) -> Frame:
         notes = {"notes_attempts": True} if self._outside.key_lifetime == 0 else {}
@@ -160,8 +166,17 @@ class Courier(Instance[None]):
     async def _handle(self, delivery: Delivery) -> None:
         self._progress_of(delivery.event).doubt.note_delivery(delivery, self._bus_past)
         await super()._handle(delivery)
-        self._attempts.pop(Mark.of(delivery.event), None)
-        self._progress.pop(Mark.of(delivery.event), None)
+        self._attempts.pop(mark := Mark.of(delivery.event), None)
+        self._progress.pop(mark, None)
+
+    def _step_for(self, event: Event, turn: Turn[None]) -> Awaitable[Step[None]]:
+        """A courier reads no state and runs no handler of the user. So its step needs no turn, and no task of its own."""
+        reads = Reads(self.states, {})
+        return Step(self.source, reads.cached, reads.together)._take(lambda step: self._answer(event, step), self._answer, event)
+
+    def _event(self, frame: Frame) -> Event:
+        """Whole numbers are exact as they are, and only other ones need to be decimals."""
+        return Event.of_frame(frame)
 
     async def _answer(self, event: Event, step: Step[None]) -> None:
         if await self._answered.has(event):
@@ -219,9 +234,12 @@ class Courier(Instance[None]):
 
     async def _has_turn(self, call: Frame, progress: _Progress) -> bool:
         """Waits for it, unless the call expires first."""
-        began = time.monotonic()
+        began, within = time.monotonic(), progress.left(call.get("expiry_ms", math.inf))
+        if not self._pace.has_limit:
+            self._recall.check()
+            return within > 0
         async with self._recall.interrupting():
-            has_turn = await self._pace.admits(progress.left(call.get("expiry_ms", math.inf)))
+            has_turn = await self._pace.admits(within)
         progress.deadline_ms += (time.monotonic() - began) * 1000
         return has_turn
 
@@ -336,7 +354,7 @@ class Courier(Instance[None]):
             del self._attempts[oldest]
             if oldest in self._progress:
                 self._progress[oldest].doubt.may_have_acted = True
-        attempt = self._attempts[Mark.of(event)] = asyncio.create_task(self._attempt(event, progress))
+        attempt = self._attempts[Mark.of(event)] = asyncio.create_task(self._attempt(event, progress), context=detached_context())
         self._pace.count(attempt)
         return attempt
 
@@ -351,7 +369,7 @@ class Courier(Instance[None]):
         key = call["request"].get("idempotency_key") or event.attributes.get(ids.FACT) or ids.digest(event.id, seeds=(1, 2))
         headers = calls.with_trace(call["request"].get("headers", {}), event.attributes)
         request = call["request"] | {"idempotency_key": key, "headers": headers}
-        return await self._outside.attempt(event, request, float(call["timeout_ms"]) / 1000)
+        return await self._outside.attempt(self._connections, event, request, float(call["timeout_ms"]) / 1000)
 
     async def _is_written_down(self, event: Event) -> bool:
         """The bus responds to a read when the note is durable. Before that, it takes the delivery back if it was not ours any more."""

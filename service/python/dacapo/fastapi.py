@@ -28,6 +28,7 @@ from .data import plain
 from .decisions import Expired
 from .dropped_types import KeyRefused
 from .errors import BusError, Declined, Refused, log
+from .invalid_keys import KEY_RULE, InvalidKey
 from .service import Service
 from .step import Step
 
@@ -147,8 +148,7 @@ class _Exchange:
             raise TypeError("request.state.caller is no text, number or UUID; give it the caller's id")
         if key is not None and not IDEMPOTENCY_KEY.fullmatch(key):
             raise Declined("this is no Idempotency-Key; send 1 to 256 characters of ASCII", status=400)
-        parameters = _fields(request.query_params) | request.path_params
-        body = await self._body()
+        parameters, body = _parameters(request), await self._body()
         name, pattern = None if caller is None else str(caller), self._pattern(route)
         asked = recorded.Request(request.method, pattern, parameters=parameters, body=body, caller=name, status=status, time=self.time, key=key)
         service: Service[Any] = request.app.state.dacapo_service
@@ -186,12 +186,20 @@ async def _exchange(
 class _Server(uvicorn.Server):
     """Stops the service at once at a signal, and goes on listening until it has ended. So its keys move soon, and no connection is refused."""
 
+    _signalled: asyncio.Future[None] | None = None
+
     def handle_exit(self, sig: int, frame: FrameType | None) -> None:
         # The base class would raise the signal again in the end, so that an orderly stop looks like a kill.
         self.force_exit, self.should_exit = self.should_exit and sig == signal.SIGINT, True
+        if self._signalled:
+            self._signalled.get_loop().call_soon_threadsafe(self._signalled.cancel)
 
-    async def on_tick(self, counter: int) -> bool:
-        return await super().on_tick(counter) or self._state.dacapo_running.done()
+    async def main_loop(self) -> None:
+        """The base class looks for a signal ten times a second. Those are most wake-ups of an idle process, and a simulation pays for each."""
+        running, self._signalled = self._state.dacapo_running, asyncio.get_running_loop().create_future()
+        # The tick renews the header `Date`.
+        while not await self.on_tick(0) and not running.done():
+            await asyncio.wait([running, self._signalled], timeout=1, return_when=asyncio.FIRST_COMPLETED)
 
     async def shutdown(self, sockets: list[socket.socket] | None = None) -> None:
         self._state.dacapo_running.cancel()
@@ -207,6 +215,17 @@ class _Server(uvicorn.Server):
 def _log_failure(running: asyncio.Task[None]) -> None:
     if not running.cancelled():
         log.error("the service has ended: %s", running.exception())
+
+
+def _parameters(request: Request) -> dict[str, object]:
+    return _fields(request.query_params) | request.path_params
+
+
+def _content(request: Request) -> object:
+    """What the route has read of a request, as a JSON value. An error handler cannot ask for the body: that may wait for ever."""
+    read = vars(request)
+    form = [value for _, value in read["_form"].multi_items()] if read.get("_form") else None
+    return [_parameters(request), read.get("_json"), form, read.get("_body", b"").decode(errors="replace") or None]
 
 
 def _fields(values: ImmutableMultiDict[str, Any]) -> dict[str, object]:
@@ -232,6 +251,8 @@ async def _respond_to_error(request: Request, error: Exception) -> Response:
         return _json(error.status, {"error": error.message, **error.data})
     if isinstance(error, Declined):
         return _json(error.status, {"error": error.message} | ({} if error.data is None else {"data": plain(error.data)}))
+    if isinstance(error, InvalidKey) and error.is_fault_of(_content(request)):
+        return _json(400, {"error": f"invalid id; {KEY_RULE}"})
     if isinstance(error, Refused):
         raise error
     # Other errors may name the keys of other customers.
