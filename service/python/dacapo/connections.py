@@ -22,7 +22,7 @@ from dataclasses import dataclass, field
 from urllib.parse import SplitResult
 
 from .calls import BODY_BYTES_MAX
-from .http1 import Connection, Response
+from .http1 import Connection, Request, Response
 from .side_loop import SideLoop
 
 IDLE_MAX = 0.2
@@ -38,7 +38,7 @@ _default_tls = functools.cache(ssl.create_default_context)
 class Exchange:
     """A request, and how far it has come."""
 
-    request: bytes
+    request: Request
     ends_at: float
     """On the clock of the loop."""
     response: Response = field(default_factory=Response)

@@ -5,6 +5,7 @@ import collections
 import enum
 import functools
 import gzip
+import itertools
 import logging
 import queue
 import random
@@ -484,7 +485,7 @@ class Http(unittest.IsolatedAsyncioTestCase):
         """The response as far as it was read, whether it broke off, and whether its connection may be kept."""
         connection, response = http1.Connection(), http1.Response()
         connection.connection_made(Mock())
-        reading = asyncio.create_task(connection.exchange(http1.request(method, "host", "/", {}), response, 8))
+        reading = asyncio.create_task(connection.exchange(http1.request(method, "host", "/", {"upgrade": "h2c"}), response, 8))
         for start in range(0, len(sent), cut):
             connection.data_received(sent[start : start + cut])
             await asyncio.sleep(0)
@@ -492,6 +493,7 @@ class Http(unittest.IsolatedAsyncioTestCase):
         connection.connection_lost(None if ends else ConnectionResetError())
         [error] = await asyncio.gather(reading, return_exceptions=True)
         self.assertIsInstance(error, OSError | None)
+        self.assertNotIn("secret", str(error))
         return response, error is not None, is_reusable
 
     async def test_a_response_is_read_alike_however_it_is_cut(self):
@@ -499,29 +501,43 @@ class Http(unittest.IsolatedAsyncioTestCase):
             (self.OK + b"Content-Length: 2\r\nContent-Length: 2\r\n\r\nok", b"ok", True),
             (b"HTTP/1.1 100 Continue\r\n\r\nHTTP/1.1 103 Hints\r\nLink: a\r\n\r\nHTTP/1.1 200\nCONTENT-LENGTH:2\n\nok", b"ok", True),
             (self.CHUNKED + b"1;a=b\r\no\r\n01\r\nk\r\n0\r\nTrailer: a\r\n\r\n", b"ok", True),
-            (self.CHUNKED + b"2\r\nok\r\n0\r\n", b"ok", False),
             (self.OK + b"Connection: Close\r\nContent-Length: 2\r\n\r\nok", b"ok", False),
             (b"HTTP/1.0 200 OK\r\nContent-Length: 2\r\n\r\nok", b"ok", False),
-            (self.OK + b"Content-Length: -1\r\n\r\nok", b"ok", False),
+            (self.OK + b"\r\nok", b"ok", False),
+            (self.OK + b"Content-Length: 2\r\n\r\nok" + self.OK, b"ok", False),
             (b"HTTP/1.1 204 No Content\r\nContent-Length: 2\r\n\r\n", b"", True),
             (self.OK + b"Content-Length: 9\r\n\r\n", None, False),
-            (self.CHUNKED + b"8\r\n12345678\r\n1\r\n", None, False),
+            (self.CHUNKED + b"8\r\n12345678\r\n1\r\n9", None, False),
             (self.OK + b"\r\n123456789", None, False),
         ]:
             for cut in (1, 2, 7, len(sent)):
                 response, is_broken, is_reusable = await self.read(sent, cut=cut)
                 self.assertEqual((response.body, is_broken, is_reusable), (body, False, is_kept), (sent, cut))
 
-    async def test_the_status_counts_wherever_a_response_breaks_off(self):
-        for whole in (self.OK + b"Content-Length: 2\r\n\r\nok", self.CHUNKED + b"2\r\nok\r\n0\r\n"):
-            for size in range(len(whole) + 1):
-                response, is_broken, _ = await self.read(whole[:size], ends=False)
-                self.assertEqual((response.status, is_broken), (200 if size >= len(self.OK) else None, size < len(whole)), size)
-        for wrong in (b"SSH-2.0\r\n", self.CHUNKED + b"-2\r\n", self.OK + b"a" * (http1.HEAD_BYTES_MAX + 1)):
-            self.assertTrue((await self.read(wrong))[1])
+    async def test_the_status_counts_once_the_head_is_whole(self):
+        for head, body in ((self.OK + b"Content-Length: 2\r\n\r\n", b"ok"), (self.CHUNKED, b"2\r\nok\r\n0\r\n\r\n")):
+            for size, ends in itertools.product(range(len(whole := head + body) + 1), (False, True)):
+                response, is_broken, _ = await self.read(whole[:size], ends=ends)
+                self.assertEqual((response.status, is_broken), (200 if size >= len(head) else None, size < len(whole)), size)
+        self.assertTrue((await self.read(self.OK + b"\r\nok", ends=False))[1])
+
+    async def test_a_malformed_response_is_broken_and_no_refusal(self):
+        refusal, switch = b"HTTP/1.1 400 Bad\r\n", b"HTTP/1.1 101 Switching\r\n\r\n"
+        heads = [b"Content-Length: -1", b"Content-Length: 1, 2", b"Set-Cookie : secret", b"Transfer-Encoding: gzip"]
+        for wrong in (b"SSH-2.0\r\n", switch, refusal + b"a" * http1.HEAD_BYTES_MAX, *(refusal + it + b"\r\n\r\n" for it in heads)):
+            self.assertEqual(await self.read(wrong), (http1.Response(), True, False), wrong[:80])
+        response, is_broken, _ = await self.read(self.CHUNKED + b"secret\r\n")
+        self.assertEqual((response.status, is_broken), (200, True))
+
+    def test_a_header_is_sent_in_utf_8_and_cannot_begin_another(self):
+        head, *_ = http1.request("GET", "host", "/", {"name": " Zoë\t"})
+        self.assertIn((b"name", "Zoë".encode()), list(head.headers))
+        with self.assertRaises(ValueError) as refusal:
+            http1.request("GET", "host", "/", {"idempotency-key": "secret\r\nOther: a"})
+        self.assertNotIn("secret", str(refusal.exception))
 
     async def test_the_response_to_head_has_headers_and_no_body(self):
-        response, _, is_reusable = await self.read(self.OK + b"Content-Length: 2\r\nA: b\r\n c\r\na:\td \r\n\r\n", method="HEAD")
+        response, _, is_reusable = await self.read(self.OK + b"Content-Length: 99\r\nA: b\r\n c\r\na:\td \r\n\r\n", method="HEAD")
         self.assertEqual((response.headers["a"], response.body, is_reusable), (["b c", "d"], b"", True))
 
     def test_the_host_is_ascii_and_has_no_default_port(self):
@@ -532,12 +548,12 @@ class Http(unittest.IsolatedAsyncioTestCase):
         with socket.create_server(("127.0.0.1", 0)) as server:
             connections = Connections(urlsplit(f"http://localhost:{server.getsockname()[1]}"), None, are_kept=False)
             self.addCleanup(connections.close)
-            exchange = Exchange(b"GET", asyncio.get_running_loop().time() + 60)
+            exchange = Exchange(http1.request("GET", "host", "/", {}), asyncio.get_running_loop().time() + 60)
             attempt = asyncio.create_task(connections.carry_out(exchange))
             await asyncio.sleep(0)
             server.settimeout(60)
             with server.accept()[0] as peer:
-                self.assertEqual(peer.recv(9), b"GET")
+                self.assertEqual(peer.recv(999)[:5], b"GET /")
                 peer.sendall(b"HTTP/1.1 204 No Content\r\n\r\n")
                 self.assertEqual(peer.recv(9), b"")
             await attempt
