@@ -10,14 +10,15 @@ is used again only on request, and only where that is unlikely to put a call in 
 """
 
 import asyncio
-import contextlib
 import functools
 import ipaddress
 import math
 import socket
 import ssl
+import threading
 import time
 from collections.abc import Callable
+from concurrent.futures import Future
 from dataclasses import dataclass, field
 from urllib.parse import SplitResult
 
@@ -115,8 +116,13 @@ class Connections:
     async def _connect(self) -> Connection:
         *others, last = [self._host] if self._is_numeric else await self._addresses()
         for address in others:
-            with contextlib.suppress(OSError):
+            try:
                 return await self._connect_to(address)
+            except ssl.SSLError:
+                # The next address may only refuse the connection, which would hide this.
+                raise
+            except OSError:
+                continue
         return await self._connect_to(last)
 
     async def _connect_to(self, address: str) -> Connection:
@@ -125,7 +131,7 @@ class Connections:
         return connection
 
     async def _addresses(self) -> list[str]:
-        """A loop looks up only a few names at a time. So attempts that overlap share one look-up."""
+        """Attempts that overlap share one look-up, so one that hangs takes one thread."""
         if not self._looking_up or self._looking_up.done():
             self._looking_up = asyncio.create_task(self._look_up())
             # Its error counts as seen, also if all who wait for it have run out of time.
@@ -133,8 +139,11 @@ class Connections:
         return await asyncio.shield(self._looking_up)
 
     async def _look_up(self) -> list[str]:
-        found = await asyncio.get_running_loop().getaddrinfo(self._host, self._port, type=socket.SOCK_STREAM)
-        return [str(address[0]) for *_, address in found]
+        """The loop's own few threads would make the bus and other outsides wait behind one that hangs, and the program's exit too."""
+        found = Future[list[str]]()
+        found.set_running_or_notify_cancel()
+        threading.Thread(target=_resolve, args=(self._host, found), name="dacapo-names", daemon=True).start()
+        return await asyncio.wrap_future(found)
 
     def _take_idle(self) -> Connection | None:
         while self._idle:
@@ -155,6 +164,13 @@ class Connections:
     def _close_idle(self, connection: Connection) -> None:
         self._idle.pop(connection)[1].cancel()
         connection.close()
+
+
+def _resolve(host: str, found: Future[list[str]]) -> None:
+    try:
+        found.set_result([str(address[0]) for *_, address in socket.getaddrinfo(host, None, type=socket.SOCK_STREAM)])
+    except Exception as error:
+        found.set_exception(error)
 
 
 def _is_numeric(host: str) -> bool:

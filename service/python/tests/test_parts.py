@@ -10,6 +10,7 @@ import logging
 import queue
 import random
 import socket
+import ssl
 import subprocess
 import sys
 import threading
@@ -558,6 +559,39 @@ class Http(unittest.IsolatedAsyncioTestCase):
                 self.assertEqual(peer.recv(9), b"")
             await attempt
             self.assertEqual((exchange.response.status, exchange.error), (204, None))
+
+    async def attempt(self, address: str, timeout: float = 60) -> Exchange:
+        connections = Connections(urlsplit(address), ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT), are_kept=False)
+        self.addCleanup(connections.close)
+        await connections.carry_out(exchange := Exchange(http1.request("GET", "host", "/", {}), asyncio.get_running_loop().time() + timeout))
+        return exchange
+
+    async def test_look_ups_that_hang_hold_up_neither_others_nor_the_exit(self):
+        released, threads = threading.Event(), []
+        self.addCleanup(released.set)
+
+        def look_up(host, *_, **__):
+            threads.append(threading.current_thread())
+            if host == "hangs":
+                released.wait()
+            raise socket.gaierror("no such name")
+
+        with patch("socket.getaddrinfo", look_up):
+            late = await asyncio.gather(*(self.attempt("http://hangs", 0.05) for _ in range(40)))
+            other = await self.attempt("http://other")
+        self.assertEqual({(it.is_late, it.may_be_sent) for it in late}, {(True, False)})
+        self.assertEqual((type(other.error), {it.daemon for it in threads}), (socket.gaierror, {True}))
+
+    async def test_the_next_address_does_not_hide_a_failed_handshake(self):
+        async def respond(reader, writer):
+            await reader.read(4096)
+            writer.write(self.OK)
+            writer.close()
+
+        async with await asyncio.start_server(respond, "127.0.0.1", 0) as server:
+            with patch("socket.getaddrinfo", return_value=[((address, 0),) for address in ("127.0.0.2", "127.0.0.1", "127.0.0.2")]):
+                exchange = await self.attempt(f"https://pay:{server.sockets[0].getsockname()[1]}")
+        self.assertEqual((type(exchange.error), exchange.may_be_sent), (ssl.SSLError, False))
 
 
 class Calls(unittest.IsolatedAsyncioTestCase):
