@@ -162,7 +162,7 @@ class Wire:
             f"ws{self._address.removeprefix('http')}/v1/bus",
             subprotocols=[Subprotocol("dacapo.v1+json")],
             additional_headers=self._settings.headers,
-            ssl=(self._settings.tls or ssl.create_default_context()) if self._address.startswith("https") else None,
+            ssl=await self._tls() if self._address.startswith("https") else None,
             proxy=None if is_loopback(self._address) else True,
             compression=None,
             max_size=MESSAGE_BYTES_MAX,
@@ -180,6 +180,10 @@ class Wire:
                 for task in tasks:
                     task.cancel()
                 await asyncio.wait(tasks)
+
+    async def _tls(self) -> ssl.SSLContext:
+        """The certificates take long to load, and the thread has the heartbeats of other sockets to send."""
+        return self._settings.tls or await asyncio.to_thread(ssl.create_default_context)
 
     async def _read(self, socket: ClientConnection) -> None:
         async for message in socket:

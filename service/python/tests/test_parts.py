@@ -270,6 +270,14 @@ asyncio.run(main())"""
                 self.assertEqual(heard.get(timeout=60), text)
             await wire.close()
 
+    async def test_certificates_are_not_loaded_on_the_thread_of_the_heartbeats(self):
+        def load():
+            raise OSError(threading.current_thread().name)
+
+        with patch("ssl.create_default_context", load), self.assertRaises(OSError) as failure:
+            await Wire("https://127.0.0.1:1", Settings([], {}, None, 60, "native"), None).receive()
+        self.assertRegex(str(failure.exception), "^asyncio_")
+
     async def test_a_step_that_has_read_does_not_wait_for_the_callbacks_of_the_client(self):
         handlers, turns = Handlers(None), []
         asyncio.get_running_loop().call_soon(turns.append, "the loop has turned")
