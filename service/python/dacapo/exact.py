@@ -1,6 +1,6 @@
 """JSON whose numbers stay exact: one that a float would change is a `Decimal`.
 
-The module `json` defines what is read and written. If msgspec is installed, it does the usual cases in half of the time.
+The module `json` defines what is read and written. If a recent msgspec is installed, it does the usual cases in half of the time.
 """
 
 import functools
@@ -12,7 +12,8 @@ from typing import Any, Literal
 try:
     import msgspec.json
 
-    _HAS_MSGSPEC = True
+    # A program may have any release of it. Only from this one on is it tested to keep every number.
+    _HAS_MSGSPEC = [int(part) for part in msgspec.__version__.split(".")[:2]] >= [0, 23]
 except ImportError:
     _HAS_MSGSPEC = False
 

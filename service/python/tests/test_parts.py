@@ -9,6 +9,7 @@ import itertools
 import logging
 import queue
 import random
+import runpy
 import socket
 import ssl
 import subprocess
@@ -157,6 +158,10 @@ class Data(unittest.TestCase):
             quick = [outcome(*case) for case in cases]
         with patch.object(exact, "_HAS_MSGSPEC", False):
             self.assertEqual((quick, encode.call_count), ([outcome(*case) for case in cases], len(values)))
+
+    def test_an_old_msgspec_is_not_used(self):
+        with patch("msgspec.__version__", "0.18.6"):
+            self.assertEqual((runpy.run_path(exact.__file__)["_HAS_MSGSPEC"], exact._HAS_MSGSPEC), (False, True))
 
     def test_a_body_of_any_bytes_is_decoded_or_kept(self):
         draw = random.Random(1)
