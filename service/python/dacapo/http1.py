@@ -51,7 +51,7 @@ def request(method: str, host: str, target: str, headers: Mapping[str, str], bod
         own["Accept-Encoding"] = "identity"
     if body or method in _METHODS_WITH_BODY:
         own["Content-Length"] = str(len(body))
-    fields = [(name, value.strip(" \t").encode()) for name, value in (*own.items(), *headers.items())]
+    fields = [(name.encode(), value.strip(" \t").encode()) for name, value in (*own.items(), *headers.items())]
     try:
         return h11.Request(method=method, target=target, headers=fields), h11.Data(body), h11.EndOfMessage()
     except h11.LocalProtocolError:

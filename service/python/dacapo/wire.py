@@ -183,7 +183,9 @@ class Wire:
 
     async def _tls(self) -> ssl.SSLContext:
         """The certificates take long to load, and the thread has the heartbeats of other sockets to send."""
-        return self._settings.tls or await asyncio.to_thread(ssl.create_default_context)
+        if self._settings.tls:
+            return self._settings.tls
+        return await asyncio.to_thread(ssl.create_default_context)
 
     async def _read(self, socket: ClientConnection) -> None:
         async for message in socket:
