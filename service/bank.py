@@ -1,7 +1,7 @@
 """Tries the bank's accounts service in each language on a real bus: how fast it is, and what `kill -9` does to the money.
 
 usage: bank.py DACAPO CLIENTS [--transfers N] [--kills N], where CLIENTS is the folder of build-clients. This Python needs
-websockets, starlette and uvicorn. DACAPO must be a release build: with debug assertions the bus checks its whole backlog
+h11, websockets, starlette and uvicorn. DACAPO must be a release build: with debug assertions the bus checks its whole backlog
 after each message, which takes minutes here.
 """
 

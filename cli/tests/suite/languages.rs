@@ -73,7 +73,7 @@ fn a_script_in_lua_meets_the_scenarios() {
 
 #[test]
 fn the_client_for_python_meets_the_scenarios() {
-    let Some(python) = python_with(&["websockets"]) else { return };
+    let Some(python) = python_with(&["h11", "websockets"]) else { return };
     scenarios(&python, &[&python, "-X", BYTECODE_CACHE, &format!("{SOURCE}/python/puppet.py")], "Python", "2/6");
 }
 
@@ -85,7 +85,7 @@ fn the_client_for_typescript_meets_the_scenarios() {
 
 #[test]
 fn the_adapter_for_fastapi_meets_the_scenarios() {
-    let Some(python) = python_with(&["websockets", "fastapi", "uvicorn"]) else { return };
+    let Some(python) = python_with(&["h11", "websockets", "fastapi", "uvicorn"]) else { return };
     let puppet = format!("{SOURCE}/python/puppet.py");
     adapter_scenarios(&python, &[&python, "-X", BYTECODE_CACHE, &puppet, "--fastapi"], "FastAPI");
 }
@@ -110,7 +110,7 @@ fn both_adapters_fit_their_frameworks() {
 /// Released programs rely on these rules, so they are judged whichever part of the scenarios runs above.
 #[test]
 fn both_clients_run_a_decision_once_and_keep_connections_only_on_request() {
-    let (Some(python), Some(built)) = (python_with(&["websockets"]), built()) else { return };
+    let (Some(python), Some(built)) = (python_with(&["h11", "websockets"]), built()) else { return };
     let (in_python, in_node) = (format!("{SOURCE}/python/puppet.py"), format!("{built}/typescript/dist/puppet.js"));
     for puppet in [vec![python.as_str(), "-B", &in_python], vec!["node", &in_node]] {
         let mut command = Command::new(&python);
@@ -123,7 +123,7 @@ fn both_clients_run_a_decision_once_and_keep_connections_only_on_request() {
 /// A mistake in these rules costs money, so they too are judged whichever part of the scenarios runs above.
 #[test]
 fn lua_and_both_clients_speak_as_real_providers_do() {
-    let (Some(python), Some(built)) = (python_with(&["websockets"]), built()) else { return };
+    let (Some(python), Some(built)) = (python_with(&["h11", "websockets"]), built()) else { return };
     let (in_lua, in_python) = (format!("{SOURCE}/lua/puppet.py"), format!("{SOURCE}/python/puppet.py"));
     let in_node = format!("{built}/typescript/dist/puppet.js");
     for puppet in
@@ -137,7 +137,10 @@ fn lua_and_both_clients_speak_as_real_providers_do() {
 
 #[test]
 fn the_parts_of_both_clients_work_without_a_bus() {
-    let (Some(python), Some(built)) = (python_with(&["websockets", "pydantic", "gevent"]), built()) else { return };
+    let (Some(python), Some(built)) = (python_with(&["h11", "websockets", "pydantic", "gevent", "msgspec"]), built())
+    else {
+        return;
+    };
     let unittest = ["-B", "-m", "unittest", "tests/test_parts.py"];
     assert_prints(&printed(Command::new(python).args(unittest).current_dir(format!("{SOURCE}/python"))), 0, &["OK"]);
     let tests = format!("{built}/typescript/dist/tests/parts.test.js");

@@ -45,7 +45,7 @@ fn simulated_with(trial: &Trial, workload: &str, flags: &[&str]) -> Option<(i32,
 }
 
 fn words(flags: &[&str]) -> Option<Vec<String>> {
-    let program = format!("answers={} -B -m answers", python_with(&["websockets"])?);
+    let program = format!("answers={} -B -m answers", python_with(&["h11", "websockets"])?);
     let client = concat!("answers:PYTHONPATH=", env!("CARGO_MANIFEST_DIR"), "/../service/python");
     let own = ["sim", "--with-bus", "--program", &program, "--variable", client];
     let plan = ["--workload", "w.lua", "--operations", "6", "--lasting", "3s", "--no-shrink"];

@@ -206,7 +206,7 @@ fn a_key_that_production_would_have_left_parked_is_named_and_fails_no_strict_cam
 #[test]
 fn a_check_in_rust_warns_of_a_parked_key() {
     const IS_CHILD: &str = "CHECKS_PARKED_KEY";
-    let Some(python) = python_with(&["websockets"]) else { return };
+    let Some(python) = python_with(&["h11", "websockets"]) else { return };
     if std::env::var_os(IS_CHILD).is_none() {
         let mut test = Command::new(std::env::current_exe().expect("is known"));
         let output = test.arg("a_check_in_rust_warns_of_a_parked_key").env(IS_CHILD, "1").output().expect("starts");

@@ -43,8 +43,8 @@ impl CommitImpact {
         *self = Self { first_epochs: std::mem::take(&mut self.first_epochs), ..Self::default() };
     }
 
-    /// Whether a delivery of this lane has to wait for the commit. It may pass the lane's completions of `epoch`.
-    fn blocks(&mut self, commit: &Commit, lane: &(ServiceName, Key), epoch: Option<u64>) -> bool {
+    /// Takes in what has been added to the commit since the last call.
+    fn scan(&mut self, commit: &Commit) -> &Self {
         let Commit { events, completions, lanes, services, .. } = commit;
         let [events_seen, completions_seen, lanes_seen] = self.scanned;
         self.scanned = [events.len(), completions.len(), lanes.len()];
@@ -62,6 +62,11 @@ impl CommitImpact {
                 self.failing_services.insert(record.service.clone());
             }
         }
+        self
+    }
+
+    /// Whether a delivery of this lane has to wait for the commit. It may pass the lane's completions of `epoch`.
+    fn blocks(&self, lane: &(ServiceName, Key), epoch: Option<u64>) -> bool {
         self.affects_all
             || self.failing_services.contains(&lane.0)
             || self.first_epochs.get(lane).is_some_and(|first| Some(*first) != epoch)
@@ -91,7 +96,10 @@ impl Bus {
         // A limit of one open delivery per lane promises that the previous event's completion is durable.
         let epoch = (self.config.limits.lane_open_max > 1).then_some(epoch);
         let lane = (name.clone(), key.clone());
-        self.group_commit.undurable().any(|(commit, concerns)| concerns.blocks(commit, &lane, epoch)).then_some(barrier)
+        self.group_commit
+            .undurable()
+            .any(|(commit, impact)| impact.scan(commit).blocks(&lane, epoch))
+            .then_some(barrier)
     }
 
     /// Sends pages of streams that hold only durable events. Each keeps its place behind earlier frames of its stream.
@@ -99,13 +107,15 @@ impl Bus {
         if pages.is_empty() {
             return;
         }
+        // A page would already show the effect of a forgetting that may still be lost.
+        let must_wait = self.group_commit.undurable().any(|(commit, impact)| impact.scan(commit).affects_all);
         let held = self.outbox.held.iter().filter_map(|(_, output)| match output {
             Output::Send { conn, frame: FromBus::Events(page) } => Some((*conn, page.request)),
             _ => None,
         });
         let held: BTreeSet<(ConnId, u64)> = held.collect();
         for (conn, page) in pages {
-            if self.is_clear(conn) && !held.contains(&(conn, page.request)) {
+            if !must_wait && self.is_clear(conn) && !held.contains(&(conn, page.request)) {
                 let frame = self.without_forgotten(page.into());
                 self.outbox.push_now(Output::Send { conn, frame });
             } else {

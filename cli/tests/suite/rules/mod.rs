@@ -204,7 +204,7 @@ fn the_requests_of_a_program_are_judged_however_little_the_log_knows_of_them() {
         programs::python_with,
         trial::{Trial, assert_prints, printed},
     };
-    let Some(python) = python_with(&["websockets"]) else { return };
+    let Some(python) = python_with(&["h11", "websockets"]) else { return };
     let trial = Trial::of("rules-python");
     let actions = ACTIONS.lines().filter(|line| !line.contains("offer") && !line.contains("GET"));
     trial.write("w.lua", &actions.collect::<Vec<_>>().join("\n").replace("int(0,", "int(1,"));

@@ -51,7 +51,7 @@ impl Subject {
 
     pub(crate) fn in_python(test: &str) -> Option<Self> {
         let client = concat!(env!("CARGO_MANIFEST_DIR"), "/../service/python/dacapo");
-        let subject = Self::of(test, &[client], format!("{} -B counts.py", python_with(&["websockets"])?));
+        let subject = Self::of(test, &[client], format!("{} -B counts.py", python_with(&["h11", "websockets"])?));
         subject.trial.write("counts.py", PYTHON);
         Some(subject)
     }

@@ -26,7 +26,7 @@ end)
 pub(crate) fn simulated(trial: &Trial, service: &str, workload: &str, flags: &[&str]) -> Option<(i32, String)> {
     trial.write("w.lua", &[ORDERS, workload].concat());
     trial.write("shop.py", service);
-    let python = format!("{} -B", python_with(&["websockets"])?);
+    let python = format!("{} -B", python_with(&["h11", "websockets"])?);
     let flags: Vec<String> = flags.iter().map(|flag| flag.replace("PYTHON", &python)).collect();
     let client = concat!("shop:PYTHONPATH=", env!("CARGO_MANIFEST_DIR"), "/../service/python");
     let mut words = vec!["sim", "--with-bus", "--variable", client, "--workload", "w.lua", "--lasting", "4s"];

@@ -1,8 +1,9 @@
-//! Deliveries that leave while commits are under way.
+//! Deliveries and pages that leave while commits are under way.
 
 use dacapo_core::{
-    bus::{ConnId, Input},
-    wire::{Deliver, FromBus},
+    EventType, Key, Position,
+    bus::{Admin, ConnId, Input},
+    wire::{Deliver, FromBus, Rebuild},
 };
 
 use super::world::{World, event};
@@ -67,4 +68,39 @@ fn what_was_completed_without_a_commit_comes_again_after_a_crash() {
     world.restart();
     let conn = world.instance("accounts", "one", 1);
     assert_eq!(world.versions(conn), [1]);
+}
+
+/// An instance that follows the log, and an event whose commit is in flight.
+fn following() -> (World, ConnId) {
+    let mut world = World::new();
+    world.asks_early = true;
+    let conn = world.instance("accounts", "one", 0);
+    let types = vec![EventType::of("Noted")];
+    world.say(conn, Rebuild { request: 1, after: Position::ZERO, types, follow: true, credit: 8 });
+    world.heard(conn);
+    world.hold_commits = true;
+    world.publish(vec![event("a", "k")]);
+    (world, conn)
+}
+
+#[test]
+fn the_page_of_a_durable_commit_does_not_wait_for_the_next_one() {
+    let (mut world, conn) = following();
+    world.publish(vec![event("b", "k")]);
+    assert!(world.heard(conn).is_empty());
+    world.answer_commit();
+    assert!(matches!(&world.heard(conn)[..], [FromBus::Events(page)] if page.events.len() == 1));
+}
+
+#[test]
+fn a_page_waits_for_a_forgetting_that_is_not_durable() {
+    let (mut world, conn) = following();
+    let administrator = world.connect();
+    let admin = Admin::Forget { persons: vec![Key::of("k")], affected: None };
+    world.input(Input::Admin { conn: administrator, admin, by: None });
+    world.answer_commit();
+    assert_eq!(world.held_commit(), Some(1));
+    assert!(world.heard(conn).is_empty());
+    world.release();
+    assert!(world.heard(conn).iter().any(|frame| matches!(frame, FromBus::Events(page) if page.request == 1)));
 }
