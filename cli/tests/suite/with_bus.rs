@@ -77,7 +77,7 @@ fn seeds_begin_from_a_snapshot_and_are_the_same_runs_as_from_cold() {
 
 #[test]
 fn programs_that_cannot_start_are_told_soon_with_what_they_wrote_and_what_they_do_not_see() {
-    let (trial, elsewhere) = (Trial::of("bus-no-start"), format!("/var/tmp/dacapo-hidden-{}", std::process::id()));
+    let (trial, elsewhere) = (Trial::of("bus-no-start"), format!("/dev/shm/dacapo-hidden-{}", std::process::id()));
     trial.write("w.lua", r#"bus:actions({ service = "a", "GET /" })"#);
     std::fs::create_dir_all(&elsewhere).unwrap();
     std::fs::write(format!("{elsewhere}/settings"), "present").unwrap();
@@ -86,7 +86,7 @@ fn programs_that_cannot_start_are_told_soon_with_what_they_wrote_and_what_they_d
     let flags = ["--program", &program("a"), "--program", &program("b"), "--directory", &directory];
     let told = printed(&trial, &[&["sim", "--with-bus", "--workload", "w.lua"], &flags[..]].concat());
     std::fs::remove_dir_all(&elsewhere).unwrap();
-    assert_prints(&told, 2, &["in 3 tries", "b does not see your /var/tmp/"]);
+    assert_prints(&told, 2, &["in 3 tries", "b does not see your /dev/shm/"]);
     assert_eq!(told.1.matches("cat: settings").count(), 2, "{}", told.1);
 }
 

@@ -56,10 +56,14 @@ struct Rig {
 
 impl Rig {
     fn new(service: LuaService, event_type: &str, events: u64) -> Self {
+        Self::with_log(service, (1..=events).map(|n| Arc::new(event(event_type, "k", n, n))).collect())
+    }
+
+    fn with_log(service: LuaService, log: Vec<Arc<Event>>) -> Self {
         let config = InstanceConfig { record: true, ..InstanceConfig::new(InstanceName::of("shop-1"), 1) };
         let mut rig = Self {
             instance: Instance::new(service, config),
-            log: (1..=events).map(|n| Arc::new(event(event_type, "k", n, n))).collect(),
+            log,
             inputs: [Input::Started].into(),
             read: 0,
             seen: Value::Null,
@@ -184,11 +188,11 @@ fn few_large_events_of_a_backlog_stay_in_memory_and_its_listeners_see_all() {
     // The folds of two listeners meet at once with the first handler, and seldom with the second.
     for (fold, versions) in [("1", 1..=120), ("folded % 7 + 1", 1..=2)] {
         let fold = format!("local folded = value or 0 redis:set(key, folded + {fold})");
-        let mut rig = Rig::new(script(&fold, "redis:get(key)", false), "Noted", 0);
-        let heavy = |n| Event { data: data.clone(), ..event("Noted", "k", n, n) };
-        rig.log = (1..=120).map(heavy).map(Arc::new).collect();
+        let heavy = |n| Arc::new(Event { data: data.clone(), ..event("Noted", "k", n, n) });
+        let mut rig = Rig::with_log(script(&fold, "redis:get(key)", false), (1..=120).map(heavy).collect());
         rig.deliver(120);
         let expected = rig.deliver(120);
+        assert!(expected.is_number());
         for version in versions {
             assert_eq!(rig.deliver(version), expected, "at {version}");
             let held = rig.log.iter().filter(|event| Arc::strong_count(event) > 1).count();

@@ -3,6 +3,7 @@
 use dacapo_core::{
     EventType, Key, Position,
     bus::{Admin, ConnId, Input},
+    personal::{Change, Rule},
     wire::{Deliver, FromBus, Rebuild},
 };
 
@@ -74,6 +75,7 @@ fn what_was_completed_without_a_commit_comes_again_after_a_crash() {
 fn following() -> (World, ConnId) {
     let mut world = World::new();
     world.asks_early = true;
+    world.admin(Admin::Audit(Change::Declared(Rule::new(EventType::of("Noted"), ["name"])).event(None)));
     let conn = world.instance("accounts", "one", 0);
     let types = vec![EventType::of("Noted")];
     world.say(conn, Rebuild { request: 1, after: Position::ZERO, types, follow: true, credit: 8 });

@@ -10,7 +10,7 @@ use std::{collections::BTreeSet, path::PathBuf};
 
 use dacapo_core::trace::{InProgram, What};
 use dacapo_harness::{
-    Harm, Plan, Trigger,
+    Plan, Trigger,
     plans::plan::{PlanDetails, SharedStart, Trial, TrialRequest},
 };
 use serde::{Deserialize, Serialize};
@@ -19,6 +19,7 @@ use super::{Move, Part, SHORT, Script, baseline, blank, wait_us};
 use crate::{
     observe::protocols::secrets::masked,
     run_request::{RunRequest, Task},
+    swarm::can_share_start,
 };
 
 /// A request, and all moves up to the next one. The first leg has no request.
@@ -71,12 +72,6 @@ pub(crate) fn start(request: &RunRequest) -> Option<RunRequest> {
 pub(crate) fn shared_start(request: &RunRequest) -> Option<&SharedStart> {
     let is_shared = matches!(request.task, Task::Workload) && can_share_start(&request.plan);
     request.plan.details.shared_start.as_ref().filter(|_| is_shared)
-}
-
-/// Whether nothing else of a plan matters until the programs are ready. An update and clients decide what is started.
-pub(crate) fn can_share_start(plan: &Plan) -> bool {
-    let has_update = plan.faults.iter().any(|fault| matches!(fault.what, Harm::RollingUpdate { .. }));
-    !(has_update || plan.has_trial() || plan.ready_within().is_zero()) && plan.details.clients.is_empty()
 }
 
 fn start_of_workload(request: &RunRequest, shared: &SharedStart) -> RunRequest {

@@ -125,7 +125,7 @@ impl<'a> Run<'a> {
     }
 
     /// Whether this is a branch whose engine has seen enough.
-    pub(super) fn is_told_to_stop(&self) -> bool {
+    pub(super) fn has_stop_request(&self) -> bool {
         let mut socket = [PollFd::new(self.out.get_ref(), PollFlags::IN)];
         self.branching.is_branch && poll(&mut socket, Some(&Timespec::default())).is_ok_and(|ready| ready > 0)
     }

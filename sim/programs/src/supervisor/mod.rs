@@ -343,7 +343,7 @@ impl<'a> Run<'a> {
         let mut steps = 0_u64;
         loop {
             steps += 1;
-            if steps.is_multiple_of(CHECK_EVERY) && (self.is_abandoned() || self.is_told_to_stop()) {
+            if steps.is_multiple_of(CHECK_EVERY) && (self.is_abandoned() || self.has_stop_request()) {
                 return Err(io::ErrorKind::BrokenPipe.into());
             }
             // Otherwise a run with few records would keep its violation and its progress in the buffer until its end.

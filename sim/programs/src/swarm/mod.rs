@@ -40,7 +40,7 @@ use self::{
     hosts::FaultTargets,
     style::Style,
 };
-use crate::{left_out::leave_out, script::trunk::can_share_start, system::HostSpec};
+use crate::{left_out::leave_out, system::HostSpec};
 
 const MS: u64 = 1_000;
 
@@ -144,6 +144,12 @@ pub(crate) fn draw(scenario: &dyn Scenario, hosts: &[HostSpec], seed: u64, profi
         plan.details.shared_start = Some(SharedStart { seed, awaited });
     }
     Ok(plan)
+}
+
+/// Whether nothing else of a plan matters until the programs are ready. An update and clients decide what is started.
+pub(crate) fn can_share_start(plan: &Plan) -> bool {
+    let has_update = plan.faults.iter().any(|fault| matches!(fault.what, Harm::RollingUpdate { .. }));
+    !(has_update || plan.has_trial() || plan.ready_within().is_zero()) && plan.details.clients.is_empty()
 }
 
 /// Draws a plan with the faults that [disturb hosts](disturbs_hosts).
