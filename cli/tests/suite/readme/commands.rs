@@ -26,7 +26,7 @@ const BACKUP: &str = "dacapo backup --follow --bus http://127.0.0.1:7171 -o back
 const CUSTOMERS: &str = "./pay-late";
 const CHECK: &str = "dacapo check invariants.lua --db bus.db";
 const VIEW: &str = "dacapo view bus.db";
-const OVERDRAFT: &str = "dacapo sim bank --bug overdraft-unguarded --no-shrink --seed 3";
+const OVERDRAFT: &str = "dacapo sim bank --bug overdraft-unguarded --no-shrink --seed 15";
 const DEMO: &str = "dacapo demo --fraud";
 
 fn readme() -> Page {
