@@ -9,7 +9,7 @@ use crate::{
     abi::{self, Timespec, errno, nr, nr::Treatment},
     audit, commands, descriptors,
     family::{ends, exec, fork, groups, users},
-    files, fixup, ipc,
+    files, fixup, head_start, ipc,
     life::{life, own},
     limits, linux,
     message::{self, MESSAGES_FD, Message},
@@ -133,6 +133,7 @@ unsafe fn dispatch(me: usize, number: usize, arguments: Arguments) -> isize {
             _ if number == nr::GETRLIMIT => return limits::exchange(arguments[0], 0, arguments[1]),
             _ if number == nr::SETRLIMIT => return limits::exchange(arguments[0], arguments[1], 0),
             Some((_, Treatment::Simulated)) => {
+                head_start::before_call(me, number, arguments);
                 let step = if steps::is_on() { steps::before(number, arguments) } else { None };
                 if observed::is_on() {
                     observed::before(number, arguments);
@@ -152,7 +153,10 @@ unsafe fn dispatch(me: usize, number: usize, arguments: Arguments) -> isize {
                 result
             }
             // Only some mappings are harmless, and `files` tells them apart.
-            Some((_, Treatment::Harmless)) if number == nr::MMAP => return files::answer(me, number, arguments),
+            Some((_, Treatment::Harmless)) if number == nr::MMAP => {
+                head_start::before_call(me, number, arguments);
+                return files::answer(me, number, arguments);
+            }
             Some((_, Treatment::Harmless)) => return raw::call(number, arguments),
             _ if number == nr::CHROOT && files::facts::is_noop_chroot(files::text(arguments[0]).to_bytes()) => 0,
             Some((_, Treatment::Ignored)) => 0,

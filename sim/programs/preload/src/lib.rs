@@ -20,7 +20,7 @@
 //! | [`linux`], `variations`, `exceptions` | preemption and faults between two calls; specially treated programs and files |
 //! | [`time`], [`timers`], `vdso` | clocks, sleeps, futexes and timers |
 //! | [`attended`] | debuggers, and a command that has the real terminal |
-//! | [`orders`] | what a process does for a snapshot |
+//! | [`orders`], `head_start` | what a process does for a snapshot; the part of a restart that a snapshot can hold |
 //! | [`signals`] | which thread gets a signal, and when |
 //! | [`waiting`], `descriptors` | reading, writing, polling; the table of descriptors, and their kinds |
 //! | [`sockets`], [`datagrams`], [`names`], `addrinfo` | TCP, UDP, and names of hosts |
@@ -79,6 +79,8 @@ pub mod filter;
 mod fixup;
 #[cfg(target_os = "linux")]
 mod gate;
+#[cfg(target_os = "linux")]
+mod head_start;
 #[cfg(target_os = "linux")]
 mod image;
 #[cfg(target_os = "linux")]

@@ -4,6 +4,7 @@ use core::sync::atomic::{AtomicU32, Ordering::Relaxed, Ordering::SeqCst};
 
 use crate::{
     abi::{self, Timespec, errno},
+    head_start,
     life::life,
     linux,
     raw::{Arguments, failed},
@@ -75,6 +76,7 @@ pub(crate) fn time_of(clock: i32, shown_ns: i64) -> u64 {
 
 /// Reads a clock for the program, which takes a little simulated time.
 pub(crate) fn read(me: usize, clock: i32) -> Timespec {
+    head_start::before_reading(me, clock);
     let shown = shows(clock, next_reading_ns(me));
     if clock != abi::CLOCK_MONOTONIC {
         return Timespec::of_ns(shown);

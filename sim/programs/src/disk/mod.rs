@@ -221,6 +221,17 @@ impl Disk {
         Ok(())
     }
 
+    /// Whether a program has changed a file or a folder in this run.
+    pub(crate) fn has_changed(&self) -> io::Result<bool> {
+        Ok(self.read_state(offset_of!(machine::Disk, has_changed))? != 0)
+    }
+
+    fn read_state(&self, at: usize) -> io::Result<u32> {
+        let mut number = [0; 4];
+        self.state.read_exact_at(&mut number, at as u64)?;
+        Ok(u32::from_ne_bytes(number))
+    }
+
     /// Writes to the state page, which the processes have mapped.
     fn write_state(&self, at: usize, bytes: &[u8]) -> io::Result<()> {
         self.state.write_all_at(bytes, at as u64)
@@ -313,10 +324,8 @@ impl Disk {
     }
 
     fn next_inode(&self) -> io::Result<Inode> {
-        let (at, mut number) = (offset_of!(machine::Disk, files) as u64, [0; 4]);
-        self.state.read_exact_at(&mut number, at)?;
-        let next = u32::from_ne_bytes(number) + 1;
-        self.state.write_all_at(&next.to_ne_bytes(), at)?;
+        let next = self.read_state(offset_of!(machine::Disk, files))? + 1;
+        self.write_state(offset_of!(machine::Disk, files), &next.to_ne_bytes())?;
         Ok(Inode(next))
     }
 

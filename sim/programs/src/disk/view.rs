@@ -56,6 +56,11 @@ pub(crate) struct View {
 }
 
 impl View {
+    /// Whether the host has no image and no mounts.
+    pub(crate) const fn is_plain(&self) -> bool {
+        self.image.is_none() && self.mounts.is_empty()
+    }
+
     /// Passes this view to a new incarnation of the host.
     pub(crate) fn apply_to(&self, life: &Life) {
         if let Some(Root { folder, index }) = &self.image {

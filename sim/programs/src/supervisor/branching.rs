@@ -18,7 +18,7 @@ use dacapo_harness::{
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 
 use super::{
-    Run, US_NS, aims,
+    Run, US_NS, aims, head_starts,
     host::{self, Host, Role},
     phases::Phase,
     recovery,
@@ -63,7 +63,11 @@ impl<'a> Run<'a> {
         let point = self.branching.point;
         self.branching.point += 1;
         self.report_point(point)?;
+        if self.is_in_shared_start() {
+            self.plan_head_starts()?;
+        }
         if let Some(freeze) = self.request.freeze.filter(|freeze| freeze.point == point) {
+            self.make_head_starts()?;
             let whole = self.freeze_run(freeze)?;
             self.branching.is_branch = true;
             self.branching.follow(Box::leak(Box::new(whole.with_allowed_exits())));
@@ -149,7 +153,11 @@ impl<'a> Run<'a> {
     /// Freezes the run. Returns once in each branch, with the request for that branch.
     fn freeze_run(&self, freeze: Freeze) -> io::Result<RunRequest> {
         let mut socket = self.out.get_ref();
-        let alive: Vec<_> = self.hosts.iter().filter_map(|it| Some((it.name.as_str(), it.process.as_ref()?))).collect();
+        let mut alive = Vec::new();
+        for host in &self.hosts {
+            let processes = host.process.iter().chain(head_starts::processes(&host.head_starts));
+            alive.extend(processes.map(|process| (host.name.as_str(), process)));
+        }
         let mut snapshot = Snapshot::take(&alive, self.machines.folder(), socket.as_raw_fd(), freeze.bytes_max)?;
         #[cfg(test)]
         if freeze.forgets_contents {

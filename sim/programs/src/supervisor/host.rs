@@ -1,6 +1,6 @@
 //! The state of one simulated host across all its incarnations, and helpers to set up its process: command, names, clocks.
 
-use std::{ffi::CString, io, sync::atomic::Ordering::Relaxed};
+use std::{collections::VecDeque, ffi::CString, sync::atomic::Ordering::Relaxed};
 
 use dacapo_core::{NodeName, digest::digest_of};
 use dacapo_harness::runs::engine::faults::{ClocksOff, Down};
@@ -11,6 +11,7 @@ use dacapo_preload::{
 };
 
 use super::{
+    head_starts::HeadStart,
     health::HealthCheck,
     inbox::InboxItem,
     linux::Reboots,
@@ -55,6 +56,8 @@ pub(super) struct Host {
     pub(super) role: Role,
     pub(super) incarnation: u64,
     pub(super) process: Option<Process>,
+    /// The head starts of its next incarnations.
+    pub(super) head_starts: VecDeque<HeadStart>,
     /// When the process next wakes without outside input.
     pub(super) wakes_ns: u64,
     /// When it last had a turn.
@@ -88,6 +91,7 @@ impl Host {
             role,
             incarnation: 0,
             process: None,
+            head_starts: VecDeque::new(),
             wakes_ns: u64::MAX,
             last_turn_ns: 0,
             starts_ns: 0,
@@ -104,13 +108,8 @@ impl Host {
         }
     }
 
-    /// Starts a new incarnation.
-    pub(super) fn start(
-        &mut self,
-        code: Code,
-        now_ns: u64,
-        prepare: impl FnOnce(&Shared) -> Option<crate::disk::SharedDisk>,
-    ) -> io::Result<()> {
+    /// Makes a process its new incarnation, which gets its first turn at `wakes_ns`.
+    pub(super) fn start(&mut self, process: Process, wakes_ns: u64) {
         self.incarnation += 1;
         self.failures = FailureScanner::default();
         self.stop_requested_ns = None;
@@ -119,9 +118,7 @@ impl Host {
         self.reported_calls = (0, 0);
         self.has_left_orphans = false;
         self.health_check = None;
-        self.process = Some(Process::start(code, prepare)?);
-        self.wakes_ns = now_ns;
-        Ok(())
+        (self.process, self.wakes_ns) = (Some(process), wakes_ns);
     }
 
     /// Runs the process for one turn, and returns how the turn ended. `None` if the host has no process.

@@ -10,9 +10,14 @@ use dacapo_harness::{
 };
 use dacapo_preload::observed::steps::ReportedCalls;
 
-use super::{Run, US_NS, host, machines, preparation, process::Code};
+use super::{
+    Run, US_NS, host, machines, preparation,
+    process::{Code, Process, Shared},
+};
 use crate::{
     assertions,
+    disk::SharedDisk,
+    program::ProgramSpec,
     run_request::{Audit, Task},
 };
 
@@ -166,8 +171,8 @@ impl Run<'_> {
         Ok(())
     }
 
-    /// Starts the next incarnation of the program of host `n`. The simulator's variables replace its own of the same name.
-    pub(super) fn start(&mut self, n: usize) -> io::Result<()> {
+    /// Returns what the next incarnation of host `n` runs. The simulator's variables replace its own of the same name.
+    pub(super) fn program_to_start(&mut self, n: usize) -> io::Result<ProgramSpec> {
         let mut spec = self.specs[n].program.clone();
         let mut variables = self.client_variables(n);
         if self.judges_assertions() {
@@ -183,6 +188,12 @@ impl Run<'_> {
         self.add_bus_settings(&mut spec);
         Self::name_terminal(&mut spec);
         self.choose_release(n, &mut spec)?;
+        Ok(spec)
+    }
+
+    /// Starts the next incarnation of the program of host `n`.
+    pub(super) fn start(&mut self, n: usize) -> io::Result<()> {
+        let spec = self.program_to_start(n)?;
         let mut code = host::build_code(&spec.code, &spec.variables);
         if spec.is_bus {
             code = self.restores.apply_to(code, self.hosts[n].incarnation + 1);
@@ -200,42 +211,39 @@ impl Run<'_> {
 
     /// Starts `code` as the process of host `n`, and fills its shared page. The customers' process has no `spec`.
     pub(super) fn launch(&mut self, n: usize, code: Code) -> io::Result<()> {
-        let (now_us, epoch_us) = (self.now_ns / US_NS, self.epoch_us());
-        let name = &self.names[n];
+        let (name, spec) = (self.names[n].clone(), self.specs.get(n));
         let incarnation = self.hosts[n].incarnation + 1;
-        let seed = self.chance.number("life", &(name.as_str(), incarnation));
-        let mut clocks = self.faults.clocks(name, self.plan_us());
-        let spec = self.specs.get(n);
+        let mut clocks = self.faults.clocks(&name, self.plan_us());
         // The preparation takes place before the time of the runs.
         if self.request.prepares() && self.second_start.is_none() {
             clocks.wall_us -= preparation::earlier_us(self.specs);
         }
-        let names = host::known_names(self.specs, &self.names, n);
-        let machine = spec.map_or("customers", |host| &host.machine);
-        self.machines.renew(machine, name, incarnation)?;
-        let (machines, system) = (&self.machines, &self.request.system);
-        let rules = self.rules(n);
-        let only_variations = self.details.linux.as_ref().map_or(&[][..], |linux| &linux.only);
-        self.hosts[n].start(code, self.now_ns, |page| {
-            page.seed.store(seed, Relaxed);
-            page.address.store(host::own_address(self.specs, n), Relaxed);
-            let disk = machines.prepare(machine, name, page.life());
-            page.life().follows(rules, only_variations);
-            page.life().set_exceptions(&system.not_as_root.join("/"), &system.scratch_files.join("/"));
-            if let Some(spec) = spec {
-                self.request.attendance.as_ref().inspect(|attendance| page.life().attend(attendance.console));
-                host::write_directory(page, spec);
-                page.life().set_groups(&spec.groups);
-                if spec.is_test {
-                    // This shows which SQLite files the test uses.
-                    page.life().report_steps(ReportedCalls::Files);
-                    page.life().report_actors();
-                }
+        self.machines.renew(spec.map_or("customers", |host| &host.machine), &name, incarnation)?;
+        let head_start = self.take_head_start(n)?;
+        let mut rules = self.rules(n);
+        let mut wakes_ns = self.now_ns;
+        if let Some(process) = &head_start {
+            // The head start counts as the beginning of this start, and its monotonic clock goes on without a jump.
+            wakes_ns += process.page.now_ns.load(Relaxed);
+            rules.uptime_lost_ns = self.now_ns as i64 + clocks.monotonic_us * US_NS as i64;
+        }
+        let join_run = |page: &Shared| {
+            page.seed.store(self.chance.number("life", &(name.as_str(), incarnation)), Relaxed);
+            page.life().follows(rules, self.details.linux.as_ref().map_or(&[][..], |linux| &linux.only));
+            if let Some(attendance) = self.request.attendance.as_ref().filter(|_| spec.is_some()) {
+                page.life().attend(attendance.console);
             }
-            host::set_clocks(page, epoch_us, now_us * US_NS, clocks);
-            host::write_names(page, &names);
-            disk
-        })?;
+            host::set_clocks(page, self.epoch_us(), self.now_ns / US_NS * US_NS, clocks);
+            host::write_names(page, &host::known_names(self.specs, &self.names, n));
+        };
+        let process = match head_start.inspect(|process| join_run(&process.page)) {
+            Some(process) => process,
+            None => Process::start(code, |page| {
+                join_run(page);
+                self.describe_machine(n, page)
+            })?,
+        };
+        self.hosts[n].start(process, wakes_ns);
         self.set_container(n);
         if let Some(process) = &self.hosts[n].process
             && self.request.audit == Audit::Detail
@@ -256,5 +264,22 @@ impl Run<'_> {
             }
         }
         Ok(())
+    }
+
+    /// Tells a new process of host `n` what is the same in all its incarnations. Returns its disk.
+    pub(super) fn describe_machine(&self, n: usize, page: &Shared) -> Option<SharedDisk> {
+        let (spec, system) = (self.specs.get(n), &self.request.system);
+        page.address.store(host::own_address(self.specs, n), Relaxed);
+        page.life().set_exceptions(&system.not_as_root.join("/"), &system.scratch_files.join("/"));
+        if let Some(spec) = spec {
+            host::write_directory(page, spec);
+            page.life().set_groups(&spec.groups);
+            if spec.is_test {
+                // This shows which SQLite files the test uses.
+                page.life().report_steps(ReportedCalls::Files);
+                page.life().report_actors();
+            }
+        }
+        self.machines.prepare(spec.map_or("customers", |host| &host.machine), &self.names[n], page.life())
     }
 }

@@ -101,6 +101,11 @@ impl Machines {
         Some(self.views.get(host)?.name_of(path.as_ref())?.display().to_string())
     }
 
+    /// Whether a host has no image and no mounts.
+    pub(super) fn is_plain(&self, host: &NodeName) -> bool {
+        self.views.get(host).is_some_and(View::is_plain)
+    }
+
     /// The files of each machine.
     pub(super) fn files<'a>(&self, hosts: &'a [HostSpec]) -> Vec<MachineFiles<'a>> {
         let viewer = |(index, spec): (usize, &'a HostSpec)| {

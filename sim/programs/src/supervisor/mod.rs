@@ -25,6 +25,7 @@
 //! | `tables` | the rows of databases in trials |
 //! | `probing`, `aim_state` | what a trial's requests access and call; the step that a trial holds or fails |
 //! | `branching`, `snapshot` | runs that begin alike; a frozen run that is continued many times |
+//! | `head_starts` | the imports of a restarting program, which a snapshot holds |
 //! | `preparation` | the steps that run once, before all runs |
 //! | `first_starts`, `second_start` | the starts among those steps; what changes if a service starts again |
 //! | `bytecode` | the run that compiles Python for all others |
@@ -52,6 +53,7 @@ mod exec;
 mod first_starts;
 mod folds;
 mod former_routes;
+mod head_starts;
 mod health;
 mod hidden;
 mod hold;

@@ -24,8 +24,14 @@ pub(super) struct Inode {
     ctime_ns: i64,
 }
 
-/// Sets `st_ctime` of a file to now.
+/// Records that a program has changed a file.
 pub(super) fn touch(file: u32) {
+    machine::note_change();
+    set_ctime(file);
+}
+
+/// Sets `st_ctime` of a file to now.
+pub(super) fn set_ctime(file: u32) {
     set(Inode { ctime_ns: machine::wall_ns(threads::now_ns()), ..get(file) });
 }
 

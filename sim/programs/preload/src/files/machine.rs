@@ -31,6 +31,8 @@ pub struct Disk {
     pub files: AtomicU32,
     /// Counts folders that were made, removed or renamed.
     pub folder_changes: AtomicU32,
+    /// 1 once a program has changed a file or a folder.
+    pub has_changed: AtomicU32,
     /// 1 if changes are recorded in the journal, so that a power cut can undo them.
     pub is_journaled: AtomicU32,
     /// The share of reads that fail.
@@ -94,6 +96,11 @@ fn state() -> Option<&'static State> {
 /// Whether changes are recorded in the journal.
 pub(crate) fn is_journaled() -> bool {
     disk().is_some_and(|disk| disk.is_journaled.load(Relaxed) != 0)
+}
+
+/// Records that a program has changed a file or a folder.
+pub(super) fn note_change() {
+    disk().inspect(|disk| disk.has_changed.store(1, Relaxed));
 }
 
 /// Returns the disk, if its free space is limited.

@@ -83,7 +83,7 @@ pub(crate) fn told(status: &mut Status, set: impl FnOnce(Option<Timespec>, Times
     if status.changed.seconds < SHIFT {
         let written_ns = open::changed_ns(number);
         if written_ns.is_none() {
-            inodes::touch(number);
+            inodes::set_ctime(number);
         }
         status.changed = written_ns.map_or_else(now, |ns| shifted(wall(ns)));
         set(known.is_none().then_some(of_number(number)), status.changed);

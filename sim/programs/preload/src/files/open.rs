@@ -136,6 +136,7 @@ pub(crate) fn changed_ns(file: u32) -> Option<u64> {
 /// `openat`
 pub(crate) fn open(folder: i32, path: &[u8], flags: i32, mode: u32) -> Result<isize, i32> {
     crate::musl::restore_variable();
+    crate::head_start::on_open(path);
     // An image need not have the folder of the file of assertions.
     if path == crate::output::ASSERTIONS.as_bytes() && lower::is_image() {
         return done(crate::output::open(flags));
