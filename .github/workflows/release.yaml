@@ -1,4 +1,4 @@
-# A tag such as v0.8.0 makes the packages, and a draft of a release with them.
+# A tag such as v0.9.0 makes the packages, and a draft of a release with them.
 name: release
 on:
   push:

@@ -135,4 +135,4 @@ pub use time::{Now, Timestamp, WallTime};
 
 /// The version of the binary and of its packages. The libraries have a version of their own.
 #[doc(hidden)]
-pub const RELEASE: &str = "0.8.0";
+pub const RELEASE: &str = "0.9.0";

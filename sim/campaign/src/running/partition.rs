@@ -128,7 +128,8 @@ pub(super) fn begin(
 }
 
 /// The versions of Dacapo whose journals this one can merge.
-const MERGEABLE: [&str; 8] = ["0.1.0", "0.2.0", "0.3.0", "0.4.0", "0.5.0", "0.6.0", "0.7.0", dacapo_core::RELEASE];
+const MERGEABLE: [&str; 9] =
+    ["0.1.0", "0.2.0", "0.3.0", "0.4.0", "0.5.0", "0.6.0", "0.7.0", "0.8.0", dacapo_core::RELEASE];
 
 /// Concludes the merged campaign as a single run would have. It is strict if the merge or any partition was strict.
 pub(crate) fn conclude(
