@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use crate::support::{self, Scratch, code, run, stderr, stdout};
+use crate::support::{self, Scratch, code, last_line, run, stderr, stdout};
 
 #[test]
 fn help_names_every_verb_and_every_exit_code() {
@@ -79,11 +79,6 @@ fn a_seed_is_decimal_hexadecimal_or_a_commit() {
     assert_eq!(decimal, fingerprint("0x2a"));
     assert_eq!(decimal, fingerprint("000000000000002a000000000000000000000000"));
     assert_ne!(decimal, fingerprint("43"));
-}
-
-fn last_line(stdout: &str) -> serde_json::Value {
-    let line = stdout.lines().last().expect("something was said");
-    serde_json::from_str(line).unwrap_or_else(|error| panic!("{error}: {line}"))
 }
 
 #[test]

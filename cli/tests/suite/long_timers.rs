@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use crate::support::{Scratch, code, run, stderr, stdout};
+use crate::support::{Scratch, ends};
 
 /// Each case fills in what happens besides `Placed` and `Paid`.
 const SHOP: &str = r#"bus:register("shop")
@@ -46,11 +46,7 @@ fn campaign(case: &str, declaration: &str, kind: &str) -> String {
     fs::create_dir(scratch.join("services")).expect("is made");
     fs::write(scratch.join("services/shop.lua"), SHOP.replace("CASE", case)).expect("is written");
     fs::write(scratch.join("workload.lua"), workload).expect("is written");
-    let line = "sim --profile calm --lasting 2s --seeds 2 --no-shrink -j1 --strict";
-    let output = run(&scratch, &line.split(' ').collect::<Vec<_>>());
-    let text = (stderr(&output) + &stdout(&output)).split_whitespace().collect::<Vec<_>>().join(" ");
-    assert_eq!(code(&output), 0, "{text}");
-    text
+    ends(0, &scratch, "sim --profile calm --lasting 2s --seeds 2 --no-shrink -j1 --strict")
 }
 
 #[test]

@@ -9,16 +9,10 @@ use serde_json::{Value, json};
 use crate::support::{
     Running, Scratch, code,
     postgres::Server,
+    prints,
     process::{self, Bus},
-    run, stderr, stdout,
+    run, stdout,
 };
-
-#[track_caller]
-fn says(directory: &Path, line: &str) -> String {
-    let output = run(directory, &line.split(' ').collect::<Vec<_>>());
-    assert_eq!(code(&output), 0, "{line}: {output:?}");
-    stdout(&output) + &stderr(&output)
-}
 
 /// It is killed when it is dropped.
 fn serve(directory: &Path, store: &str) -> Bus {
@@ -49,17 +43,17 @@ const FIRED: [&str; 2] = ["user-1 ada@example.test", "user-2 (forgotten)"];
 fn with_due_timers(test: &str) -> Scratch {
     let scratch = Scratch::new(test);
     serve(&scratch, "empty.db").publish("$TimerCancelled", &["nobody"], &json!({ "name": "x" }));
-    says(&scratch, "fork empty.db held.db --keep-tokens");
+    prints(0, &scratch, "fork empty.db held.db --keep-tokens");
     let bus = serve(&scratch, "held.db");
-    says(&scratch, &format!("personal Due email --bus {}", bus.url));
+    prints(0, &scratch, &format!("personal Due email --bus {}", bus.url));
     for (key, name) in [("user-1", "replaced"), ("user-1", "ada"), ("user-2", "hopper"), ("user-3", "cancelled")] {
         set(&bus, key, &format!("{name}@example.test"));
     }
     bus.publish("$TimerCancelled", &["user-3"], &json!({ "name": "x" }));
-    let said = says(&scratch, &format!("forget user-2 --bus {}", bus.url));
+    let said = prints(0, &scratch, &format!("forget user-2 --bus {}", bus.url));
     assert!(said.contains("1 value"), "the search knows what timers hold: {said}");
     drop(bus);
-    says(&scratch, "fork held.db due.db --timers --keep-tokens");
+    prints(0, &scratch, "fork held.db due.db --timers --keep-tokens");
     scratch
 }
 
@@ -67,24 +61,24 @@ fn with_due_timers(test: &str) -> Scratch {
 fn waiting_timers_fire_once_after_a_restore_a_copy_a_fork_and_a_join() {
     let scratch = with_due_timers("timers-moved");
     assert_eq!(["empty.db", "due.db"].map(|file| schema(&scratch.join(file))), [6, 8]);
-    assert!(!says(&scratch, "events --db held.db --json").contains("$timer/"), "a fork holds them");
+    assert!(!prints(0, &scratch, "events --db held.db --json").contains("$timer/"), "a fork holds them");
     for file in fs::read_dir(&scratch).expect("is there").flatten() {
         let bytes = fs::read(file.path()).expect("can be read");
         assert!(!String::from_utf8_lossy(&bytes).contains("hopper"), "{file:?} has a forgotten value");
     }
-    says(&scratch, "backup --db due.db -o backup.db");
-    let said = says(&scratch, "restore backup.db --db restored.db --forgotten held.db.forgotten");
+    prints(0, &scratch, "backup --db due.db -o backup.db");
+    let said = prints(0, &scratch, "restore backup.db --db restored.db --forgotten held.db.forgotten");
     assert!(said.contains("cancelled or replaced since will fire"), "{said}");
-    says(&scratch, "backup --db empty.db -o none.db");
-    let said = says(&scratch, "restore none.db --db without.db");
+    prints(0, &scratch, "backup --db empty.db -o none.db");
+    let said = prints(0, &scratch, "restore none.db --db without.db");
     assert!(!said.contains("will fire"), "{said}");
-    says(&scratch, "copy --from due.db --to copied.db");
-    says(&scratch, "join empty.db due.db -o joined.db");
+    prints(0, &scratch, "copy --from due.db --to copied.db");
+    prints(0, &scratch, "join empty.db due.db -o joined.db");
     for store in ["restored.db", "copied.db", "joined.db", "due.db"] {
         assert_eq!(fired(&serve(&scratch, store), store), FIRED, "{store}");
     }
     assert_eq!(fired(&serve(&scratch, "due.db"), "after-a-kill"), FIRED);
-    says(&scratch, "join restored.db due.db -o both.db");
+    prints(0, &scratch, "join restored.db due.db -o both.db");
     assert_eq!(fired(&serve(&scratch, "both.db"), "both"), FIRED, "both have fired the same events");
 }
 
@@ -92,15 +86,15 @@ fn waiting_timers_fire_once_after_a_restore_a_copy_a_fork_and_a_join() {
 fn what_a_timer_has_forgotten_is_marked_also_after_its_person_is_lifted() {
     let scratch = with_due_timers("timers-lifted");
     let held = serve(&scratch, "held.db");
-    says(&scratch, &format!("forget user-2 --lift --bus {}", held.url));
+    prints(0, &scratch, &format!("forget user-2 --lift --bus {}", held.url));
     drop(held);
-    says(&scratch, "fork held.db lifted.db --timers --keep-tokens");
+    prints(0, &scratch, "fork held.db lifted.db --timers --keep-tokens");
     let bus = serve(&scratch, "lifted.db");
     assert_eq!(fired(&bus, "last"), FIRED);
     let marks =
         ["user-1", "user-2"].map(|key| bus.events(key).pop().expect("has fired")["attributes"]["forgotten"].take());
     assert_eq!(marks, [Value::Null, json!("email")]);
-    says(&scratch, "verify --db lifted.db");
+    prints(0, &scratch, "verify --db lifted.db");
 }
 
 #[test]
@@ -110,12 +104,12 @@ fn an_imported_history_fires_nothing_anew() {
     let exported = run(&scratch, &["events", "--db", "due.db", "--json"]);
     fs::write(scratch.join("history.jsonl"), exported.stdout).expect("can be written");
     let bus = serve(&scratch, "new.db");
-    let said = says(&scratch, &format!("publish history.jsonl --bus {}", bus.url));
+    let said = prints(0, &scratch, &format!("publish history.jsonl --bus {}", bus.url));
     assert!(said.contains("imported as history"), "{said}");
     assert_eq!(fired(&bus, "second"), FIRED);
 
     let own = serve(&scratch, "due.db");
-    says(&scratch, &format!("publish history.jsonl --bus {}", own.url));
+    prints(0, &scratch, &format!("publish history.jsonl --bus {}", own.url));
     assert_eq!(fired(&own, "third"), FIRED, "a log knows its own events");
 }
 
@@ -144,8 +138,8 @@ fn verify_finds_such_an_index_on_postgres() {
         ("dropped", "DROP TABLE @"),
     ] {
         let store = format!("{}?log={log}", server.url());
-        says(&scratch, &format!("copy --from due.db --to {store}"));
-        says(&scratch, &format!("verify --db {store}"));
+        prints(0, &scratch, &format!("copy --from due.db --to {store}"));
+        prints(0, &scratch, &format!("verify --db {store}"));
         server.sql(&damage.replace('@', &format!("dacapo_{log}.timers")));
         let verified = run(&scratch, &["verify", "--db", &store]);
         assert!(code(&verified) == 1 && stdout(&verified).contains("index of timers"), "{log}: {verified:?}");
@@ -156,14 +150,14 @@ fn verify_finds_such_an_index_on_postgres() {
 fn timers_are_copied_to_postgres_and_fire_there_once() {
     let Some(server) = Server::start() else { return };
     let scratch = with_due_timers("timers-postgres");
-    says(&scratch, &format!("copy --from empty.db --to {}?log=empty", server.url()));
-    says(&scratch, &format!("copy --from due.db --to {}", server.url()));
+    prints(0, &scratch, &format!("copy --from empty.db --to {}?log=empty", server.url()));
+    prints(0, &scratch, &format!("copy --from due.db --to {}", server.url()));
     assert_eq!(
         ["empty", "main"].map(|log| server.sql(&format!("SELECT max(version) FROM dacapo_{log}.versions"))),
         ["1", "2"]
     );
     assert_eq!(fired(&serve(&scratch, &server.url()), "first"), FIRED);
-    says(&scratch, &format!("verify --db {}", server.url()));
+    prints(0, &scratch, &format!("verify --db {}", server.url()));
     server.sql("ALTER SCHEMA dacapo_main RENAME TO dacapo_aside");
     assert_eq!(fired(&serve(&scratch, &format!("{}?log=aside", server.url())), "second"), FIRED);
 }
@@ -171,5 +165,5 @@ fn timers_are_copied_to_postgres_and_fire_there_once() {
 #[test]
 fn subscriptions_pass_under_overload_and_faults() {
     let scratch = Scratch::new("timers-simulated");
-    says(&scratch, &format!("sim subscriptions --seed 6 --seeds {} --no-shrink", dacapo_testkit::repeats(2, 5)));
+    prints(0, &scratch, &format!("sim subscriptions --seed 6 --seeds {} --no-shrink", dacapo_testkit::repeats(2, 5)));
 }

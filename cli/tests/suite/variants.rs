@@ -1,10 +1,10 @@
 //! The file with the variants of the workflows that a campaign has reached.
 
-use std::{fs, path::Path};
+use std::fs;
 
 use dacapo_core::workflow::ReachedVariants;
 
-use crate::support::{Scratch, code, run, stderr, stdout};
+use crate::support::{Scratch, prints};
 
 /// An order is confirmed, or refunded if its approval comes after its deadline.
 const SHOP: &str = "bus:register('shop')
@@ -27,14 +27,6 @@ const WORKLOAD: &str = "bus:publisher('front')
       return { placed(0.2, 'order-1'), placed(1, 'order-2') }
     end)";
 
-#[track_caller]
-fn passes(directory: &Path, line: &str) -> String {
-    let output = run(directory, &line.split(' ').collect::<Vec<_>>());
-    let text = stdout(&output) + &stderr(&output);
-    assert_eq!(code(&output), 0, "{line}: {text}");
-    text
-}
-
 #[test]
 fn variants_do_not_depend_on_the_workers_hold_no_data_and_can_be_replayed() {
     let scratch = Scratch::new("variants");
@@ -43,7 +35,7 @@ fn variants_do_not_depend_on_the_workers_hold_no_data_and_can_be_replayed() {
         fs::write(scratch.join(name), text).expect("is written");
     }
     let [one, two] = [1, 2].map(|jobs| {
-        passes(&scratch, &format!("sim --profile calm --lasting 4s --engine event --seeds 2 --jobs {jobs}"));
+        prints(0, &scratch, &format!("sim --profile calm --lasting 4s --engine event --seeds 2 --jobs {jobs}"));
         fs::read_to_string(scratch.join(".dacapo").join(ReachedVariants::FILE)).expect("is written")
     });
     assert_eq!(one, two);
@@ -52,6 +44,6 @@ fn variants_do_not_depend_on_the_workers_hold_no_data_and_can_be_replayed() {
     for step in ["Refunded", "Confirmed"] {
         let reached = variants.iter().find(|it| it.variant.steps.contains(step)).expect("was reached");
         let command = &reached.replay[reached.replay.find("replay ").expect("is a replay")..];
-        assert!(passes(&scratch, &format!("{} --trace -", command.replace('\'', ""))).contains(step));
+        assert!(prints(0, &scratch, &format!("{} --trace -", command.replace('\'', ""))).contains(step));
     }
 }

@@ -16,7 +16,7 @@ use std::{
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 
-use crate::support::{self, Scratch, code, run, stderr, stdout};
+use crate::support::{self, Scratch, code, last_line, postgres::until, run, stderr, stdout};
 
 /// How often something is looked for that must come soon.
 const LOOKS: u32 = 600;
@@ -34,14 +34,8 @@ fn long_campaign(scratch: &Path, jobs: &str) -> Child {
 
 /// Waits until so many seeds were handed out.
 fn seeds_begun(scratch: &Path, count: usize) {
-    for _ in 0..LOOKS {
-        let begun = fs::read_to_string(scratch.join(".dacapo/seeds.jsonl")).unwrap_or_default().lines().count();
-        if begun >= count {
-            return;
-        }
-        thread::sleep(LOOK_EVERY);
-    }
-    panic!("{count} seeds were never begun");
+    let begun = || fs::read_to_string(scratch.join(".dacapo/seeds.jsonl")).unwrap_or_default().lines().count();
+    until(&format!("{count} seeds are begun"), || begun() >= count);
 }
 
 fn children(of: u32) -> Vec<u32> {
@@ -67,12 +61,6 @@ fn is_gone(pid: u32) -> bool {
     })
 }
 
-/// The last line.
-fn summary(stdout: &str) -> Value {
-    let line = stdout.lines().last().expect("something was said");
-    serde_json::from_str(line).unwrap_or_else(|error| panic!("{error}: {line}"))
-}
-
 #[test]
 fn ctrl_c_ends_a_campaign_with_its_summary_and_leaves_no_worker_behind() {
     let scratch = Scratch::new("ctrl-c");
@@ -83,7 +71,7 @@ fn ctrl_c_ends_a_campaign_with_its_summary_and_leaves_no_worker_behind() {
     interrupt(campaign.id());
     let output = campaign.wait_with_output().expect("ends");
     assert_eq!(code(&output), 130, "{output:?}");
-    let summary = summary(&stdout(&output));
+    let summary = last_line(&stdout(&output));
     assert_eq!((summary["kind"].as_str(), summary["ended"].as_str()), (Some("summary"), Some("interrupted")));
     assert!(summary["seeds"].as_u64() >= Some(1), "{summary}");
     assert!(stderr(&output).contains("interrupted while running seed"), "{output:?}");
@@ -136,7 +124,7 @@ fn a_worker_that_dies_is_reported_with_its_seed() {
     }
     let output = campaign.wait_with_output().expect("has ended");
     assert_eq!(code(&output), 70, "{output:?}");
-    let summary = summary(&stdout(&output));
+    let summary = last_line(&stdout(&output));
     let failed = &summary["failed"][0];
     assert_eq!(failed["property"], "harness");
     let seed = failed["seed"].as_u64().expect("is named");
@@ -273,7 +261,7 @@ fn a_campaign_says_which_rule_ended_it() {
             scratch.path(),
             &[&["sim", "bank", "--profile", "calm", "--engine", "event", "--json"], arguments].concat(),
         );
-        (code(&output), summary(&stdout(&output))["ended"].as_str().map(str::to_owned))
+        (code(&output), last_line(&stdout(&output))["ended"].as_str().map(str::to_owned))
     };
     assert_eq!(ended(&["--seeds", "3"]), (0, Some("seeds_done".to_owned())));
     assert_eq!(ended(&["--time", "500ms"]), (0, Some("time_over".to_owned())));

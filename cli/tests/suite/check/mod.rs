@@ -13,9 +13,10 @@ use dacapo_service::{Client, invariants::Workflow};
 use serde_json::{Value, json};
 
 use crate::support::{
-    Running, Scratch, code,
+    Running, Scratch,
     http::request,
     postgres::until,
+    prints,
     process::{Bus, at_once, bus, bus_at, impatient_bus, service},
     run, stderr, stdout,
 };
@@ -30,9 +31,7 @@ fn write(here: &Path, file: &str, text: &str) {
 /// Runs a command, and returns all that it prints.
 #[track_caller]
 pub(crate) fn says(here: &Path, command: &str, exit: i32, parts: &[&str]) -> String {
-    let output = run(here, &command.split(' ').collect::<Vec<_>>());
-    let text = stdout(&output) + &stderr(&output);
-    assert_eq!(code(&output), exit, "{text}");
+    let text = prints(exit, here, command);
     for part in parts {
         assert!(text.contains(part), "{part} is not in {text}");
     }

@@ -2,8 +2,8 @@
 
 use std::fs;
 
-use super::{ends, holders, publish};
-use crate::support::{Scratch, process};
+use super::{holders, publish};
+use crate::support::{Scratch, ends, process};
 
 #[test]
 fn a_restore_applies_the_list_and_refuses_without_it() {

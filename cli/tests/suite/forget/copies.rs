@@ -4,8 +4,8 @@ use std::{fs, os::unix::fs::PermissionsExt as _, path::Path};
 
 use serde_json::json;
 
-use super::{ends, holders, publish};
-use crate::support::{Scratch, free_port, process};
+use super::{holders, publish};
+use crate::support::{Scratch, ends, free_port, process};
 
 /// With the service of `letters.lua`, whose outside does not answer.
 fn letters(here: &Path) -> (process::Bus, process::Service) {

@@ -15,9 +15,10 @@ use dacapo_backends::SqliteReader;
 use dacapo_core::store::{GoOn, Reader as _};
 use serde_json::{Value, json};
 
-use super::{ends, holders, until};
+use super::holders;
 use crate::support::{
-    Running, Scratch, dacapo,
+    Running, Scratch, dacapo, ends,
+    postgres::until,
     process::{self, at_once},
 };
 

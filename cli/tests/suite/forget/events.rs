@@ -4,8 +4,8 @@ use std::fs;
 
 use serde_json::json;
 
-use super::{ends, holders, publish, until};
-use crate::support::{Running, Scratch, process};
+use super::{holders, publish};
+use crate::support::{Running, Scratch, ends, postgres::until, process};
 
 #[test]
 fn an_id_stays_a_duplicate_and_late_values_are_not_stored_until_that_is_lifted() {

@@ -2,8 +2,8 @@
 
 use std::fs;
 
-use super::{ends, holders, publish, until};
-use crate::support::{Running, Scratch, process};
+use super::{holders, publish};
+use crate::support::{Running, Scratch, ends, postgres::until, process};
 
 #[test]
 fn a_following_backup_forgets_outlives_the_disk_and_follows_only_its_own_log() {

@@ -4,8 +4,8 @@ use std::{fs, os::unix::fs::PermissionsExt as _};
 
 use serde_json::json;
 
-use super::{ends, holders, publish};
-use crate::support::{Scratch, http, process};
+use super::{holders, publish};
+use crate::support::{Scratch, ends, http, process};
 
 const PARCELS: &str = r#"
 bus:register("parcels")

@@ -11,20 +11,11 @@ mod prefixes;
 mod requests;
 mod simulated;
 
-use std::{fs, path::Path, thread, time::Duration};
+use std::{fs, path::Path};
 
 use serde_json::{Value, json};
 
-use crate::support::{self, process};
-
-/// Runs a command line that must end with this code; all that it printed.
-#[track_caller]
-fn ends(code: i32, directory: &Path, line: &str) -> String {
-    let output = support::run(directory, &line.split(' ').collect::<Vec<_>>());
-    let said = support::stdout(&output) + &support::stderr(&output);
-    assert_eq!(support::code(&output), code, "{line}: {said}");
-    said.split_whitespace().collect::<Vec<_>>().join(" ")
-}
+use crate::support::process;
 
 /// The files of a directory that hold a text.
 fn holders(directory: &Path, text: &str) -> Vec<String> {
@@ -34,16 +25,6 @@ fn holders(directory: &Path, text: &str) -> Vec<String> {
     let mut names: Vec<_> = files.filter(holds).map(|file| file.file_name().to_string_lossy().into_owned()).collect();
     names.sort();
     names
-}
-
-/// Waits for another process.
-#[track_caller]
-fn until(what: &str, is_so: impl Fn() -> bool) {
-    let look = |_| {
-        thread::park_timeout(Duration::from_millis(25));
-        is_so()
-    };
-    assert!((0..1_200).any(look), "{what}");
 }
 
 /// Publishes an event; the status of its receipt.

@@ -1,7 +1,7 @@
 //! Forgetting on PostgreSQL, and copies between the two kinds of stores.
 
-use super::{ends, holders, publish};
-use crate::support::{Running, Scratch, postgres::Server, process};
+use super::{holders, publish};
+use crate::support::{Running, Scratch, ends, postgres::Server, process};
 
 #[test]
 fn a_person_is_forgotten_in_a_database_and_copies_carry_hashes_and_values_along() {

@@ -4,9 +4,9 @@ use dacapo_core::{Event, EventType, Key, ServiceName, personal::Rule};
 use dacapo_service::{Service, ServiceRunner};
 use serde_json::json;
 
-use super::{ends, holders, publish};
+use super::{holders, publish};
 use crate::support::{
-    Scratch, code,
+    Scratch, code, ends,
     process::{Bus, bus},
     run,
 };

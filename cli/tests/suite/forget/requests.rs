@@ -4,8 +4,12 @@ use std::{fs, path::Path};
 
 use serde_json::{Value, json};
 
-use super::{ends, holders, until};
-use crate::support::{Running, Scratch, postgres::Server, process};
+use super::holders;
+use crate::support::{
+    Running, Scratch, ends,
+    postgres::{Server, until},
+    process,
+};
 
 const WALLET: &str = r#"
 bus:register("wallet")

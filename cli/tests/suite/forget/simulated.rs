@@ -2,8 +2,7 @@
 
 use std::fs;
 
-use super::ends;
-use crate::support::Scratch;
+use crate::support::{Scratch, ends};
 
 #[test]
 fn forgetting_holds_under_power_cuts_and_failing_syncs() {

@@ -6,7 +6,12 @@ use std::{fs, os::unix::fs::MetadataExt as _, process::Command};
 
 use dacapo_programs::{Operation, Simulation, executable, seeds};
 
-use crate::support::{code, dacapo, programs::python, run, skip, stderr, stdout, trial::Trial};
+use crate::support::{
+    code, dacapo,
+    programs::python,
+    run, skip, stderr, stdout,
+    trial::{Trial, assert_prints},
+};
 
 /// A folder with programs.
 struct System(Trial);
@@ -46,11 +51,6 @@ impl System {
     }
 }
 
-#[track_caller]
-fn shows((code, text): &(i32, String), wanted: i32, parts: &[&str]) {
-    assert_eq!((*code, parts.iter().find(|part| !text.contains(**part))), (wanted, None), "{text}");
-}
-
 fn word_after<'a>(text: &'a str, label: &str) -> &'a str {
     text.split_whitespace().skip_while(|word| *word != label).nth(1).unwrap_or_else(|| panic!("no {label} in {text}"))
 }
@@ -67,23 +67,27 @@ fn a_run_holds_at_the_times_and_steps_of_its_logs_and_goes_on_unchanged() {
         format!("copy p one\ncopy p one\ncopy x y\nc 1\nc {}\ncopy p-0 two\ncontinue\n", step.expect("is logged"));
     let refusals = ["is not empty", "no host x; it has: p-0", "past that already"];
     let held = system.replay("--hold 0.55s", &input);
-    shows(&held, 1, &refusals);
+    assert_prints(&held, 1, &refusals);
     assert_eq!(word_after(&held.1, "fingerprint"), word_after(&report, "fingerprint"));
     assert_eq!([read("one/run/count"), read("two/run/count")], ["count=5\n", "count=12\n"]);
     let copy = system.0.scratch.join("one");
     assert!(copy.join("run/count").metadata().expect("is there").mtime() < 1 << 32);
     let directory = copy.join(system.0.scratch.path().strip_prefix("/").expect("is absolute"));
     assert_eq!(fs::read_dir(directory).expect("is there").count(), 0, "a deleted file leaves nothing");
-    shows(&system.replay("--hold 1h", ""), 2, &["before it could hold"]);
-    shows(&system.replay("--hold soon", ""), 2, &["cannot hold at `soon`"]);
+    assert_prints(&system.replay("--hold 1h", ""), 2, &["before it could hold"]);
+    assert_prints(&system.replay("--hold soon", ""), 2, &["cannot hold at `soon`"]);
 }
 
 #[test]
 fn a_command_has_its_input_output_and_exit_code_also_in_a_host_that_has_crashed() {
     let Some(system) = System::counter("exec") else { return };
-    shows(&system.replay("--hold 0.55s -- exec p sh", "cat /run/count; uname -n; exit 7"), 7, &["count=5\np-0\n"]);
+    assert_prints(
+        &system.replay("--hold 0.55s -- exec p sh", "cat /run/count; uname -n; exit 7"),
+        7,
+        &["count=5\np-0\n"],
+    );
     let input = "exec p cat /run/count\ncontinue\nexec p nothing\n";
-    shows(&system.replay("--hold", input), 127, &["count=20", "cannot go on", "cannot run nothing"]);
+    assert_prints(&system.replay("--hold", input), 127, &["count=20", "cannot go on", "cannot run nothing"]);
 }
 
 #[test]
@@ -103,7 +107,7 @@ while __name__ == '__main__': ask()";
     system.0.write("server.py", SERVER);
     system.0.write("caller.py", CALLER);
     let script = "from caller import *; first = ask(); time.sleep(0.2); print(first > 5, ask() - first)";
-    shows(&system.replay(&format!("--hold 1s -- exec p {python} -S -c '{script}'"), ""), 0, &["True 1\n"]);
+    assert_prints(&system.replay(&format!("--hold 1s -- exec p {python} -S -c '{script}'"), ""), 0, &["True 1\n"]);
 }
 
 #[test]
@@ -116,7 +120,7 @@ fn a_shell_has_the_terminal_and_ctrl_c_ends_only_its_job() {
         ("(hold) ", "quit\n"),
     ];
     let Some(ended) = System::of("shell", &["p=/bin/sleep 99"]).typed("--hold 1s", &dialogue) else { return };
-    shows(&ended, 130, &[]);
+    assert_prints(&ended, 130, &[]);
 }
 
 #[test]
@@ -130,13 +134,13 @@ fn gdb_has_symbols_and_threads_and_steps_through_the_same_run() {
         system.replay(&format!("--hold {when} -- gdb p -nx -batch -x commands"), "")
     };
     let crash = gdb("violation", "thread apply all bt; thread 3; print secret");
-    shows(&crash, 0, &["store (count=20) at source.c:15", "main () at source.c:41", "$1 = 4711"]);
+    assert_prints(&crash, 0, &["store (count=20) at source.c:15", "main () at source.c:41", "$1 = 4711"]);
     // Between these times the host only sleeps and wakes, and would run ahead.
     let [early, late] = ["0.53s", "0.58s"].map(|when| gdb(when, r#"printf "ticks %d\n", quiet"#).1);
     assert_ne!(word_after(&early, "ticks"), word_after(&late, "ticks"));
     let steps = gdb("0.555s", "info threads; tbreak store; continue; next; next; next; next; continue; bt");
     let parts = ["waits for a futex in waiter", "store (count=6)", "\n13\t", "\n14\t", "store (count=20)"];
-    shows(&steps, 1, &parts);
+    assert_prints(&steps, 1, &parts);
     assert_eq!(word_after(&steps.1, "fingerprint"), word_after(&system.replay("", "").1, "fingerprint"));
 }
 
@@ -154,7 +158,7 @@ time.sleep(99)";
     system.0.write("script.py", SCRIPT);
     let dialogue = [("(Pdb) ", "p word.upper()\n"), ("'WRONG'\r\n(Pdb) ", "word = 'over'\n"), ("(Pdb) ", "c\n")];
     let Some(ended) = system.typed("", &dialogue) else { return };
-    shows(&ended, 1, &["p-0 is at a breakpoint", "goes_on"]);
+    assert_prints(&ended, 1, &["p-0 is at a breakpoint", "goes_on"]);
     assert!(!ended.1.contains("saved"), "{}", ended.1);
 }
 
@@ -162,7 +166,7 @@ time.sleep(99)";
 fn a_program_that_cannot_start_leaves_its_disk_to_look_at() {
     let system = System::of("start", &["p=/bin/sh entry"]);
     system.0.write("entry", "echo no settings >/run/why; exit 1");
-    shows(&system.replay("--hold -- exec p cat /run/why", ""), 0, &["the run ends", "no settings"]);
+    assert_prints(&system.replay("--hold -- exec p cat /run/why", ""), 0, &["the run ends", "no settings"]);
 }
 
 #[test]
@@ -193,7 +197,7 @@ for method in sys.argv[1:]:
         "replay 1 --program 'p={python} -S server.py' --directory p:. --test '{python} -S ask.py POST GET'"
     ));
     let held = dacapo(format!("replay {} --hold -- exec p {python} -S ask.py GET", word_after(&found.1, "saved")));
-    shows(&held, 0, &[r#"{"count":1}'"#]);
+    assert_prints(&held, 0, &[r#"{"count":1}'"#]);
     let holds: Vec<&str> = held.1.lines().filter(|line| line.starts_with("held at")).collect();
     assert!(matches!(holds[..], [only] if only.contains("customer") && only.contains("200")), "{holds:?}");
 }
@@ -208,5 +212,5 @@ fn a_test_in_rust_holds_too() {
     }
     let script = r#"echo exec p expr 4700 + 11 | DACAPO_SEED=1 DACAPO_HOLD=1s "$0" a_test_in_rust_holds_too 2>&1"#;
     let output = Command::new("sh").args(["-c", script]).arg(std::env::current_exe().expect("is known")).output();
-    shows(&output.map(|output| (code(&output), stdout(&output))).expect("starts"), 0, &["1.000s", "\n4711\n"]);
+    assert_prints(&output.map(|output| (code(&output), stdout(&output))).expect("starts"), 0, &["1.000s", "\n4711\n"]);
 }

@@ -6,13 +6,12 @@ use std::{
     io::{BufRead as _, BufReader, Write as _},
     net::TcpListener,
     thread,
-    time::Duration,
 };
 
 use dacapo_core::{hooks::Clock as _, system::SystemClock};
 use serde_json::{Value, json};
 
-use crate::support::{Running, Scratch, code, dacapo, process::ask, run, stderr, stdout};
+use crate::support::{Running, Scratch, code, dacapo, postgres::until, process::ask, run, stderr, stdout};
 
 const OLD: &str = include_str!("../../../../sim/campaign/src/subject/built_in/rolling_update/former/mails.lua");
 const NEW: &str = include_str!("../../../../sim/campaign/src/subject/built_in/rolling_update/mails.lua");
@@ -34,17 +33,6 @@ fn start(scratch: &Scratch, log: &str, line: &str, says: &str) -> (Running, Stri
     let mut running = Running::of(dacapo(scratch.path()).args(line.split_whitespace()).stderr(log));
     let address = running.line()[says].as_str().and_then(|url| url.split('/').nth(2)).expect("says where").to_owned();
     (running, address)
-}
-
-#[track_caller]
-fn until(what: &str, mut is_so: impl FnMut() -> bool) {
-    for _ in 0..2_400 {
-        if is_so() {
-            return;
-        }
-        thread::park_timeout(Duration::from_millis(25));
-    }
-    panic!("waited in vain for: {what}");
 }
 
 impl Site {

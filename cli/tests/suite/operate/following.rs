@@ -4,8 +4,7 @@ use std::{fs, os::unix::fs::FileExt as _, path::Path};
 
 use dacapo_backends::backup_lag::LatestBackup;
 
-use super::restore::ends;
-use crate::support::{Running, Scratch, dacapo, postgres::until};
+use crate::support::{Running, Scratch, dacapo, ends, postgres::until};
 
 /// A bus that logs into the file `log`, and a follower that has caught up with it.
 struct Site {

@@ -4,8 +4,7 @@ use std::fs;
 
 use serde_json::json;
 
-use super::restore::ends;
-use crate::support::{Scratch, process, run, stdout};
+use crate::support::{Scratch, ends, process, run, stdout};
 
 const BILLING: &str = r#"
 bus:register("billing")

@@ -4,20 +4,13 @@ use std::{fs, path::Path};
 
 use serde_json::json;
 
+pub(crate) use crate::support::ends;
 use crate::support::{
-    Running, Scratch, code,
+    Running, Scratch,
     postgres::Server,
     process::{self, Bus},
-    run, stderr, stdout,
+    run, stdout,
 };
-
-/// What a command prints, without its line breaks.
-#[track_caller]
-pub(crate) fn ends(expected: i32, directory: &Path, line: &str) -> String {
-    let output = run(directory, &line.split(' ').collect::<Vec<_>>());
-    assert_eq!(code(&output), expected, "{line}: {output:?}");
-    (stdout(&output) + &stderr(&output)).split_whitespace().collect::<Vec<_>>().join(" ")
-}
 
 pub(super) fn serve(directory: &Path, store: &str) -> Bus {
     process::ready(Running::start(directory, &["serve", "--db", store, "--listen", "127.0.0.1:0"]))

@@ -4,9 +4,9 @@ use std::{fs, path::Path, process::Command};
 
 use serde_json::json;
 
-use super::restore::{ends, serve};
+use super::restore::serve;
 use crate::support::{
-    Running, Scratch, dacapo, free_port,
+    Running, Scratch, dacapo, ends, free_port,
     postgres::{self, Replicates, Server},
     process,
 };

@@ -1,13 +1,13 @@
 //! A shop's workflows in the viewer, beside those of its campaign.
 
-use std::{fs, path::Path};
+use std::fs;
 
 use dacapo_core::{EventId, EventType, store::Query};
 use dacapo_service::Client;
 use serde_json::{Value, json};
 
 use super::{questions::event, with_people};
-use crate::support::{Running, browser::Browser, code, run, stdout};
+use crate::support::{Running, browser::Browser, code, prints, run};
 
 const SHOP: &str = r#"
 bus:register("shop")
@@ -45,11 +45,6 @@ async fn publish(bus: &Client) {
     bus.query(&Query { types: vec![EventType::of("Paid")], ..Query::default() }).await.expect("is answered");
 }
 
-fn succeeds(here: &Path, arguments: &[&str]) {
-    let output = run(here, arguments);
-    assert_eq!(code(&output), 0, "{}{}", stdout(&output), String::from_utf8_lossy(&output.stderr));
-}
-
 /// Follows a link, and sees that its page fits, keeps text as text, and has no forgotten value.
 async fn open(browser: &mut Browser, link: &str) {
     browser.click(link).await;
@@ -67,12 +62,12 @@ fn a_stranded_order_is_found_and_was_never_simulated() {
         fs::write(here.join("services/shop.lua"), SHOP).expect("can be written");
         fs::write(here.join("workload.lua"), WORKLOAD).expect("can be written");
         fs::write(here.join("invariants.lua"), INVARIANTS).expect("can be written");
-        succeeds(here, &["sim", "--services", "services", "--workload", "workload.lua", "--seeds", "1"]);
+        prints(0, here, "sim --services services --workload workload.lua --seeds 1");
         let mut serve = Running::start(here, &["serve", "--db", "bus.db", "--listen", "127.0.0.1:0"]);
         let url = serve.line()["bus"].as_str().expect("an address").to_owned();
-        succeeds(here, &["personal", "Placed", "email", "--bus", &url]);
+        prints(0, here, &format!("personal Placed email --bus {url}"));
         publish(&Client::builder(&url).connect().await.expect("is there")).await;
-        succeeds(here, &["forget", "ann", "--bus", &url]);
+        prints(0, here, &format!("forget ann --bus {url}"));
         let mut view = Running::start(here, &["view", "bus.db", "--bus", &url, "--listen", "127.0.0.1:0"]);
         let viewer = view.line()["viewer"].as_str().expect("an address").to_owned();
 
@@ -98,8 +93,8 @@ fn a_stranded_order_is_found_and_was_never_simulated() {
         }
         assert_eq!(browser.errors(), Vec::<String>::new());
 
-        succeeds(here, &["export", "bus.db", "-o", "variants.json"]);
-        succeeds(here, &["export", "bus.db", "--map", "-o", "map.svg"]);
+        prints(0, here, "export bus.db -o variants.json");
+        prints(0, here, "export bus.db --map -o map.svg");
         let read = |name: &str| fs::read_to_string(here.join(name)).expect("is written");
         let exported: Value = serde_json::from_str(&read("variants.json")).expect("is JSON");
         assert_eq!([0, 1].map(|row| &exported["variants"][row]["simulated"]), ["never", "reached"]);

@@ -9,8 +9,8 @@ use dacapo_service::{Response, ServiceClient, client::Call, past::state_at};
 use dacapo_sim::Rehearsal;
 use serde_json::{Value, json};
 
-use super::{bank_in, decisions, has, objects, said, sql};
-use crate::support::{Running, Scratch};
+use super::{bank_in, decisions, has, objects, sql};
+use crate::support::{Running, Scratch, prints};
 
 async fn post(service: &ServiceClient, key: &str, path: &str, body: Value) -> Response {
     let call = Call::post(path, &body).idempotency_key(key);
@@ -70,7 +70,7 @@ async fn every_balance_of_a_demo_under_chaos_comes_back_and_its_requests_are_a_w
         let found = rehearsal.on(&store).check();
         assert_eq!(found.decisions as i64, decisions(&store, found.service.as_str()));
     }
-    has(&said(directory, "state acc-3 --service bank:accounts --db demo.db --at 999999", 2), "the log ends at");
+    has(&prints(2, directory, "state acc-3 --service bank:accounts --db demo.db --at 999999"), "the log ends at");
     simulate(directory);
 }
 
@@ -81,14 +81,14 @@ fn simulate(directory: &Path) {
     let banks = [("bank", "no_overdraft"), ("--services lua", "no_balance_is_below_zero")];
     for &(services, broken) in dacapo_testkit::repeats(&banks[1..], &banks) {
         let line = format!("sim {services} --from demo.db --at {at} --requests 60");
-        has(&said(directory, &format!("{line} --seed 9 --seeds 2"), 0), "send 60 recorded requests");
+        has(&prints(0, directory, &format!("{line} --seed 9 --seeds 2")), "send 60 recorded requests");
         if dacapo_core::planted::BUILT_IN {
-            has(&said(directory, &format!("{line} --bug overdraft-unguarded --no-shrink"), 1), broken);
+            has(&prints(1, directory, &format!("{line} --bug overdraft-unguarded --no-shrink")), broken);
         } else {
             dacapo_testkit::skip("this build has no planted bugs");
         }
     }
-    has(&said(directory, "sim bank --from demo.db --at now", 2), "no request on record");
+    has(&prints(2, directory, "sim bank --from demo.db --at now"), "no request on record");
 }
 
 #[test]

@@ -4,9 +4,9 @@ use std::fs;
 
 use serde_json::json;
 
-use super::{bank_in, has, objects, open_account, pages, said, sql};
+use super::{bank_in, has, objects, open_account, pages, sql};
 use crate::support::{
-    Scratch,
+    Scratch, prints,
     process::{impatient_bus, service},
 };
 
@@ -44,8 +44,8 @@ fn three_forms_of_a_debit_are_refused_without_their_function_and_summed_with_it(
         assert_eq!(accounts.ask("GET", "/accounts/2", "").1["balance"], 1000, "other keys go on");
         has(&bus.parked("accounts"), refusal);
         let state = format!("state acc-1 --db bus.db --service {code}");
-        has(&said(directory, &state, 2), refusal);
-        has(&said(directory, &format!("{state} --at v3 --changes"), 0), "balance 1000 → 993");
+        has(&prints(2, directory, &state), refusal);
+        has(&prints(0, directory, &format!("{state} --at v3 --changes")), "balance 1000 → 993");
         accounts.running.end();
     }
     let [stopped, before, wrong, forms] = pages(
@@ -76,11 +76,11 @@ fn a_skip_on_record_lets_the_key_go_on_at_every_instance() {
     let first = service(directory, &bus, "bank:accounts", &[]);
     bus.parked("accounts");
     assert_eq!(first.ask("GET", "/accounts/1", "").0, 500);
-    said(directory, &format!("skip accounts acc-1 --bus {}", bus.url), 0);
+    prints(0, directory, &format!("skip accounts acc-1 --bus {}", bus.url));
     for instance in [first, service(directory, &bus, "bank:accounts", &["--instance", "later"])] {
         assert_eq!(instance.ask("GET", "/accounts/1", "").1["balance"], 999);
     }
-    has(&said(directory, "state acc-1 --db bus.db --service bank:accounts", 0), "\"balance\": 999");
+    has(&prints(0, directory, "state acc-1 --db bus.db --service bank:accounts"), "\"balance\": 999");
 }
 
 const SUMS: &str = r#"
@@ -140,7 +140,7 @@ fn what_a_lenient_release_has_completed_is_skipped_by_its_position() {
     for path in ["/value/a", "/value/total", "/first/a"] {
         has(&strict.ask("GET", path, "").1.to_string(), "Moved at 1 cannot be read by sums");
     }
-    let administer = |line: &str, exit| said(directory, &format!("{line} --bus {}", bus.url), exit);
+    let administer = |line: &str, exit| prints(exit, directory, &format!("{line} --bus {}", bus.url));
     has(&administer("skip sums b --unreadable 1", 2), "b has no event at position 1");
     administer("skip sums a --unreadable 1", 0);
     administer("retry sums --all", 0);
@@ -157,6 +157,6 @@ fn a_view_that_lacks_an_event_is_not_served() {
     let users = service(directory, &bus, "bank:users", &[]);
     has(&users.ask("GET", "/users/ann/accounts", "").1.to_string(), "AccountCreated at 2 cannot be read by users");
     assert_eq!(users.ask("GET", "/users/ann", "").0, 200);
-    said(directory, &format!("skip users acc-1 --unreadable 2 --bus {}", bus.url), 0);
+    prints(0, directory, &format!("skip users acc-1 --unreadable 2 --bus {}", bus.url));
     assert_eq!(users.ask("GET", "/users/ann/accounts", "").0, 200);
 }

@@ -10,7 +10,7 @@ use std::{fs, path::Path};
 use rusqlite::{Connection, OpenFlags};
 use serde_json::{Value, json};
 
-use crate::support::{Running, code, process, run, stderr, stdout};
+use crate::support::{Running, prints, process};
 
 /// Copies the bank's scripts into a folder, with one change to `accounts.lua`.
 fn bank_in(folder: &Path, (old, new): (&str, &str)) {
@@ -31,19 +31,10 @@ fn open_account(bus: &process::Bus, id: &str) {
     bus.publish("ConfirmedCredit", &key, &json!({"why": "deposit", "pence": 1000}));
 }
 
-/// What a command line prints that ends with this code.
-#[track_caller]
-fn said(directory: &Path, line: &str, exit: i32) -> String {
-    let output = run(directory, &line.split(' ').collect::<Vec<_>>());
-    let said = stdout(&output) + &stderr(&output);
-    assert_eq!(code(&output), exit, "{line}\n{said}");
-    said
-}
-
 /// The objects that the command prints with `--json`.
 #[track_caller]
 fn objects(directory: &Path, line: &str, exit: i32) -> Vec<Value> {
-    said(directory, &format!("{line} --json"), exit)
+    prints(exit, directory, &format!("{line} --json"))
         .lines()
         .filter_map(|line| serde_json::from_str(line).ok())
         .collect()

@@ -6,9 +6,9 @@ use dacapo_bank::accounts::Accounts;
 use dacapo_sim::Rehearsal;
 use serde_json::json;
 
-use super::{bank_in, decisions, has, objects, open_account, pages, said};
+use super::{bank_in, decisions, has, objects, open_account, pages};
 use crate::support::{
-    Scratch,
+    Scratch, prints,
     process::{bus, service},
 };
 
@@ -20,7 +20,7 @@ fn the_same_code_decides_the_same_and_a_changed_limit_shows_exactly_where_it_cou
     bank_in(&directory.join("limit"), ("if balance < 0 or", "if balance <= 0 or"));
     bank_in(&directory.join("fee"), ("why = \"transfer\",", "why = \"transfer\", fee = 3,"));
     let rehearse = |folder: &str| format!("rehearse {folder}/accounts.lua --db bus.db");
-    has(&said(directory, &rehearse("same"), 3), "has decided nothing");
+    has(&prints(3, directory, &rehearse("same")), "has decided nothing");
     let accounts = service(directory, &bus, "same/accounts.lua", &[]);
     open_account(&bus, "1");
     open_account(&bus, "2");
@@ -38,7 +38,7 @@ fn the_same_code_decides_the_same_and_a_changed_limit_shows_exactly_where_it_cou
     let before = bytes();
 
     has(
-        &said(directory, &rehearse("same"), 0),
+        &prints(0, directory, &rehearse("same")),
         &format!("0 differences in {} decisions", decisions(&store, "accounts")),
     );
     let mut records = objects(directory, "events --requests --db bus.db type:RequestAnswered", 0);
@@ -48,11 +48,11 @@ fn the_same_code_decides_the_same_and_a_changed_limit_shows_exactly_where_it_cou
     assert_eq!((emptied.len(), &found["different"]), (3, &json!(3)));
     assert_eq!(found["findings"][1]["what"], "POST /accounts/{id}/withdraw: status 200 → 409");
     assert_eq!(found["findings"][1]["positions"], json!(emptied));
-    said(directory, &format!("{} --since {}", rehearse("limit"), emptied[2]), 0);
+    prints(0, directory, &format!("{} --since {}", rehearse("limit"), emptied[2]));
 
     let accepting = rehearse("fee") + " --accept wanted.txt";
-    has(&said(directory, &accepting, 5), "2 ConfirmedDebit: fee none → 3, first at ");
-    said(directory, &accepting, 0);
+    has(&prints(5, directory, &accepting), "2 ConfirmedDebit: fee none → 3, first at ");
+    prints(0, directory, &accepting);
     let edited = "\u{feff}  1,204 ConfirmedDebit: fee none -> 3, first at 9\r\nConfirmedCredit: fee none -> 4\r\n";
     fs::write(directory.join("wanted.txt"), edited).expect("can be written");
     let findings = objects(directory, &accepting, 5).remove(0)["findings"].take();
@@ -76,7 +76,7 @@ fn of_answers_that_the_first_release_kept_nobody_can_judge() {
         let released = format!("{}/tests/suite/released/dd4c435/demo.store{ending}", env!("CARGO_MANIFEST_DIR"));
         fs::copy(released, scratch.path().join(format!("old.db{ending}"))).expect("can be copied");
     }
-    has(&said(scratch.path(), "rehearse bank:accounts --store old.db", 3), "the request is not on record");
+    has(&prints(3, scratch.path(), "rehearse bank:accounts --store old.db"), "the request is not on record");
 }
 
 #[test]
@@ -99,8 +99,8 @@ bus:every(3600, "hourly", function() bus:send("Struck", "clock", true, nil, { at
         assert_eq!(tickets.ask("POST", "/tickets", "").0, 200);
     }
     bus.until("clock", |events| !events.is_empty());
-    said(directory, "rehearse tickets.lua --db bus.db", 0);
-    let changed = said(directory, "rehearse changed.lua --db bus.db", 5);
+    prints(0, directory, "rehearse tickets.lua --db bus.db");
+    let changed = prints(5, directory, "rehearse changed.lua --db bus.db");
     has(&changed, "3 POST /tickets: no longer exists");
     has(&changed, "Struck: at ");
 }
@@ -109,6 +109,6 @@ bus:every(3600, "hourly", function() bus:send("Struck", "clock", true, nil, { at
 fn a_user_of_another_language_learns_what_state_and_rehearse_take() {
     let scratch = Scratch::new("past-python");
     for line in ["rehearse service.py", "state k --service service.py", "state k --service orders"] {
-        has(&said(scratch.path(), line, 2), "Python");
+        has(&prints(2, scratch.path(), line), "Python");
     }
 }

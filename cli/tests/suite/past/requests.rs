@@ -4,9 +4,9 @@ use std::fs;
 
 use serde_json::json;
 
-use super::{has, objects, said};
+use super::{has, objects};
 use crate::support::{
-    Scratch,
+    Scratch, prints,
     process::{bus, service},
 };
 
@@ -36,7 +36,7 @@ fn a_refusal_is_on_record_with_what_it_read_and_without_secrets() {
     assert!(!json!(kept).to_string().contains("hush"), "{kept:?}");
     let asked = &kept[0]["data"]["request"];
     assert_eq!(json!([asked["caller"], asked["body"]["shipping"], asked["read"]]), json!(["bob", 2, {"ann": 2}]));
-    let rehearsed = said(directory, "rehearse door.lua --db bus.db", 3);
+    let rehearsed = prints(3, directory, "rehearse door.lua --db bus.db");
     has(&rehearsed, "access_token is not on record");
     has(&rehearsed, "the body is not on record");
 }
@@ -47,20 +47,20 @@ fn the_kept_decision_of_a_client_is_neither_sent_nor_rehearsed_as_a_request() {
     let (directory, bus) = (scratch.path(), bus(scratch.path()));
     let asked = json!({"method": "POST", "route": "decision", "key": "d", "emitted": 0});
     let data = json!({"hash": "", "status": 409, "body": "no", "request": asked});
-    said(
+    prints(
+        0,
         directory,
         &format!("publish --bus {} --source users --type RequestAnswered --key d --data {data}", bus.url),
-        0,
     );
-    has(&said(directory, "sim bank --from bus.db --seed 1", 2), "no request on record");
-    has(&said(directory, "rehearse bank:users --db bus.db", 3), "decision: a client has decided it");
+    has(&prints(2, directory, "sim bank --from bus.db --seed 1"), "no request on record");
+    has(&prints(3, directory, "rehearse bank:users --db bus.db"), "decision: a client has decided it");
 }
 
 #[test]
 fn personal_values_stay_out_of_simulations_and_forgotten_ones_cannot_be_rehearsed() {
     let scratch = Scratch::new("past-personal");
     let (directory, bus) = (scratch.path(), bus(scratch.path()));
-    said(directory, &format!("personal UserCreated name --about user --bus {}", bus.url), 0);
+    prints(0, directory, &format!("personal UserCreated name --about user --bus {}", bus.url));
     let users = service(directory, &bus, "bank:users", &[]);
     for (key, id, name, status) in [("a", "1", "Zelda", 201), ("b", "1", "Zelda", 409), ("c", "2", "Yorick", 201)] {
         assert_eq!(users.ask_once(key, "POST", "/users", &json!({"id": id, "name": name}).to_string()).0, status);
@@ -72,11 +72,11 @@ fn personal_values_stay_out_of_simulations_and_forgotten_ones_cannot_be_rehearse
         ["Zelda", "Yorick"].map(|name| excerpt.contains(name))
     };
     assert_eq!([names(""), names(" --with-personal")], [[false, false], [true, true]]);
-    said(directory, "rehearse bank:users --db bus.db", 0);
-    said(directory, &format!("forget user-1 --bus {}", bus.url), 0);
-    assert!(!said(directory, "events --db bus.db --json", 0).contains("Zelda"));
+    prints(0, directory, "rehearse bank:users --db bus.db");
+    prints(0, directory, &format!("forget user-1 --bus {}", bus.url));
+    assert!(!prints(0, directory, "events --db bus.db --json").contains("Zelda"));
     assert_eq!(names(" --with-personal"), [false, true]);
-    has(&said(directory, "rehearse bank:users --db bus.db", 3), "2 POST /users: personal values were forgotten");
+    has(&prints(3, directory, "rehearse bank:users --db bus.db"), "2 POST /users: personal values were forgotten");
 }
 
 #[test]
@@ -97,5 +97,5 @@ end)
     for id in ["a", "b"] {
         assert_eq!(club.ask_once(id, "PUT", &format!("/members/{id}"), r#"{"name":"Zelda"}"#).0, 201);
     }
-    said(directory, "sim --services services --from bus.db --requests 1 --seed 1 --profile calm --no-shrink", 0);
+    prints(0, directory, "sim --services services --from bus.db --requests 1 --seed 1 --profile calm --no-shrink");
 }

@@ -7,13 +7,10 @@ use dacapo_core::{
 };
 
 use super::store::{events, open};
-use crate::{
-    operate::restore::ends,
-    support::{
-        Running, Scratch, free_port,
-        postgres::{Replicates, Server},
-        process,
-    },
+use crate::support::{
+    Running, Scratch, ends, free_port,
+    postgres::{Replicates, Server},
+    process,
 };
 
 /// The year 2001 in milliseconds.

@@ -18,17 +18,16 @@ use super::{
     store::{events, open, refusal},
 };
 use crate::support::{
-    Running, Scratch, code,
+    Running, Scratch,
     postgres::{Server, until},
-    run, stderr, stdout,
+    prints, run, stdout,
 };
 
 /// What a command line prints, having ended with this code. No password is in it.
 #[track_caller]
 fn typed(directory: &Path, exit: i32, line: &str) -> String {
-    let output = run(directory, &line.split(' ').collect::<Vec<_>>());
-    let printed = stdout(&output) + &stderr(&output);
-    assert!(code(&output) == exit && !printed.contains("s3cret"), "{line}: {}: {printed}", output.status);
+    let printed = prints(exit, directory, line);
+    assert!(!printed.contains("s3cret"), "{line}: {printed}");
     printed
 }
 

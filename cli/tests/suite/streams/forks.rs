@@ -9,7 +9,8 @@ use dacapo_core::{
 };
 use serde_json::json;
 
-use super::site::{NEW, OLD, Site, V1, V2, authority, fetch, until};
+use super::site::{NEW, OLD, Site, V1, V2, authority, fetch};
+use crate::support::postgres::until;
 
 /// Its first page.
 pub(crate) fn log(site: &Site, store: &str) -> Vec<Arc<Event>> {

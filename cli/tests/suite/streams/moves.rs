@@ -7,7 +7,8 @@ use std::{
 
 use dacapo_core::{digest::digest_of, hooks::Entropy as _, system::SystemEntropy};
 
-use super::site::{NEW, OLD, Site, V1, V2, until};
+use super::site::{NEW, OLD, Site, V1, V2};
+use crate::support::postgres::until;
 
 /// `DACAPO_MOVES` says how often.
 #[test]

@@ -5,7 +5,8 @@ use std::{net::TcpStream, time::Duration};
 use serde_json::{Value, json};
 use tokio_tungstenite::tungstenite::{self, Message, client::IntoClientRequest as _};
 
-use super::site::{Bus, NEW, OLD, Site, V1, fetch, until};
+use super::site::{Bus, NEW, OLD, Site, V1, fetch};
+use crate::support::postgres::until;
 
 fn guarded(site: &Site) -> Bus<'_> {
     site.says("token new admin --administer --publish *@* --service * --db bus.db -o admin", 0, "");

@@ -3,13 +3,12 @@
 use std::{
     fs::{self, File},
     path::PathBuf,
-    thread,
     time::Duration,
 };
 
 use serde_json::{Value, json};
 
-use crate::support::{Running, Scratch, code, dacapo, process::ask_with, run, stderr, stdout};
+use crate::support::{Running, Scratch, code, dacapo, postgres::until, process::ask_with, run, stderr, stdout};
 
 pub(crate) const V1: &str = include_str!("../../../../sim/campaign/src/subject/built_in/moving_consumer/orders-v1.lua");
 pub(crate) const V2: &str = include_str!("../../../../sim/campaign/src/subject/built_in/moving_consumer/orders-v2.lua");
@@ -24,17 +23,6 @@ pub(crate) struct Bus<'a> {
     pub(crate) address: String,
     site: &'a Site,
     line: String,
-}
-
-#[track_caller]
-pub(crate) fn until(what: &str, mut is_so: impl FnMut() -> bool) {
-    let came = (0..2_000).any(|_| {
-        is_so() || {
-            thread::park_timeout(Duration::from_millis(20));
-            false
-        }
-    });
-    assert!(came, "waited in vain for: {what}");
 }
 
 impl Site {

@@ -110,6 +110,21 @@ pub(crate) fn run(directory: &Path, arguments: &[&str]) -> Output {
     dacapo(directory).args(arguments).output().expect("the binary can be started")
 }
 
+/// Runs a command line that must end with this exit code. Returns what it printed on stdout, and then on stderr.
+#[track_caller]
+pub(crate) fn prints(exit: i32, directory: &Path, line: &str) -> String {
+    let output = run(directory, &line.split_whitespace().collect::<Vec<_>>());
+    let text = stdout(&output) + &stderr(&output);
+    assert_eq!(code(&output), exit, "{line}: {text}");
+    text
+}
+
+/// Like [`prints`], but without line breaks, so that a sentence is found wherever it was wrapped.
+#[track_caller]
+pub(crate) fn ends(exit: i32, directory: &Path, line: &str) -> String {
+    prints(exit, directory, line).split_whitespace().collect::<Vec<_>>().join(" ")
+}
+
 /// Its exit code.
 pub(crate) fn code(output: &Output) -> i32 {
     output.status.code().unwrap_or_else(|| panic!("it ended by a signal: {output:?}"))
@@ -123,4 +138,10 @@ pub(crate) fn stdout(output: &Output) -> String {
 /// What it said on stderr.
 pub(crate) fn stderr(output: &Output) -> String {
     String::from_utf8(output.stderr.clone()).expect("it speaks UTF-8")
+}
+
+/// The last of the JSON Lines that it printed.
+pub(crate) fn last_line(stdout: &str) -> serde_json::Value {
+    let line = stdout.lines().last().expect("something was said");
+    serde_json::from_str(line).unwrap_or_else(|error| panic!("{error}: {line}"))
 }

@@ -238,6 +238,7 @@ pub(crate) fn url(ports: &[u16]) -> String {
 }
 
 /// Waits until something holds of another process.
+#[track_caller]
 #[expect(clippy::disallowed_methods, reason = "other processes can only be polled")]
 pub(crate) fn until(what: &str, mut holds: impl FnMut() -> bool) {
     let began = Instant::now();
