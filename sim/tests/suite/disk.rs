@@ -3,38 +3,27 @@
 use std::thread;
 
 use dacapo_core::{NodeName, trace::What};
-use dacapo_engines::run;
 use dacapo_harness::{
-    End, Engine, Family, Fault, Harm, Outcome, Plan, Profile, RunOptions, Trigger,
+    End, Engine, Family, Fault, Harm, Outcome, Plan, Profile, Trigger,
     plans::{
         fault::points,
         plan::{Expects, StoreKind, Survivors},
     },
-    runs::{marks, recorder::Keep},
+    runs::marks,
 };
 
-use crate::support::{Flaw, Tally, at, on, short};
+use crate::support::{Flaw, Tally, at, carry_out, on, plan_with, short};
 
 /// A plan on a disk with these faults alone.
 fn plan(seed: u64, faults: Vec<(Trigger, u64, Harm)>) -> Plan {
-    let mut plan = Plan::draw(&Tally(Flaw::None), seed, &Profile { families: [].into(), ..short() });
+    let mut plan = plan_with(seed, Family::PowerCut, faults);
     plan.settings.survivors = Survivors::All;
     plan.settings.store = StoreKind::Disk;
-    plan.faults = faults
-        .into_iter()
-        .zip(1..)
-        .map(|((trigger, duration_us, what), id)| Fault { id, family: Family::PowerCut, trigger, duration_us, what })
-        .collect();
     plan
 }
 
 fn power_cut(entries_lost_permille: u32) -> Harm {
     Harm::PowerCut { host: NodeName::of("bus"), written_permille: 375, torn_permille: 250, entries_lost_permille }
-}
-
-fn carry_out(plan: &Plan, engine: Engine) -> Outcome {
-    let options = RunOptions { engine, keep: Keep::All, ..RunOptions::default() };
-    run(&Tally(Flaw::None), plan, &options).expect("the plan is right")
 }
 
 /// Carries it out on the event engine; nothing may be lost.

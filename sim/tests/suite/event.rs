@@ -4,17 +4,9 @@ use std::collections::BTreeMap;
 
 use dacapo_core::trace::{Record, What};
 use dacapo_engines::run;
-use dacapo_harness::{End, Engine, Harm, Outcome, Plan, Profile, RunOptions, Trigger, runs::recorder::Keep};
+use dacapo_harness::{End, Engine, Harm, Outcome, Plan, Profile, RunOptions, Trigger};
 
-use crate::support::{Flaw, Tally, plan, short};
-
-fn options(engine: Engine) -> RunOptions {
-    RunOptions { engine, keep: Keep::All, ..RunOptions::default() }
-}
-
-fn carry_out(engine: Engine, plan: &Plan) -> Outcome {
-    run(&Tally(Flaw::None), plan, &options(engine)).expect("the plan is right")
-}
+use crate::support::{Flaw, Tally, carry_out, options, plan, short};
 
 /// What the log says, without times: in the order of positions.
 fn log(outcome: &Outcome) -> Vec<String> {
@@ -48,7 +40,7 @@ fn sequential(seed: u64) -> Plan {
 fn a_sequential_plan_without_faults_gives_the_same_log_on_both_engines() {
     for seed in 1..=dacapo_testkit::repeats(2, 6) {
         let plan = sequential(seed);
-        let (full, event) = (carry_out(Engine::Stack, &plan), carry_out(Engine::Event, &plan));
+        let (full, event) = (carry_out(&plan, Engine::Stack), carry_out(&plan, Engine::Event));
         assert!(full.passed() && event.passed(), "seed {seed}: {:?} {:?}", full.violation, event.violation);
         assert!(log(&full).len() >= 40, "twenty additions, each mirrored: {}", log(&full).len());
         assert_eq!(log(&full), log(&event), "seed {seed}");
@@ -59,7 +51,7 @@ fn a_sequential_plan_without_faults_gives_the_same_log_on_both_engines() {
 fn swarms_pass_and_every_fault_fires_whose_time_comes() {
     for seed in 1..=dacapo_testkit::repeats(15, 40) {
         let plan = plan(seed);
-        let outcome = carry_out(Engine::Event, &plan);
+        let outcome = carry_out(&plan, Engine::Event);
         assert!(outcome.passed(), "seed {seed}: {:?} {:#?}", outcome.end, outcome.violation);
         // A fault of deadlines begins only where a timer or a call waits, and this scenario has neither.
         for fault in plan.faults.iter().filter(|fault| !fault.family.is_of_deadlines()) {
@@ -75,7 +67,7 @@ fn swarms_pass_and_every_fault_fires_whose_time_comes() {
 fn the_same_plan_gives_the_same_fingerprint() {
     for seed in 1..=dacapo_testkit::repeats(4, 12) {
         let plan = plan(seed);
-        let (one, other) = (carry_out(Engine::Event, &plan), carry_out(Engine::Event, &plan));
+        let (one, other) = (carry_out(&plan, Engine::Event), carry_out(&plan, Engine::Event));
         assert_eq!(one.fingerprint, other.fingerprint, "seed {seed}");
         assert!(one.steps > 500, "seed {seed} did something: {} steps", one.steps);
     }
@@ -102,7 +94,7 @@ fn what_never_ends_is_reported() {
 #[test]
 fn a_branch_shares_its_past_and_goes_its_own_way() {
     let plan = plan(3);
-    let trunk = carry_out(Engine::Event, &plan);
+    let trunk = carry_out(&plan, Engine::Event);
     let after_step = trunk.steps / 2;
     let branch = dacapo_harness::Branch { after_step, seed: 99 };
     let options = RunOptions { branch: Some(branch), ..options(Engine::Event) };
@@ -117,7 +109,7 @@ fn taking_a_fault_out_leaves_what_came_before_it() {
     let mut taken_out = 0;
     for seed in 1..=20 {
         let plan = plan(seed);
-        let whole = carry_out(Engine::Event, &plan);
+        let whole = carry_out(&plan, Engine::Event);
         let late = plan.faults.iter().filter(|fault| !matches!(fault.what, Harm::ScaleOut { .. }));
         let late = late.max_by_key(|fault| match fault.trigger {
             Trigger::At { us } => us,
@@ -125,7 +117,7 @@ fn taking_a_fault_out_leaves_what_came_before_it() {
         });
         let Some(late) = late else { continue };
         let Trigger::At { us } = late.trigger else { continue };
-        let without = carry_out(Engine::Event, &plan.clone().without_fault(late.id));
+        let without = carry_out(&plan.clone().without_fault(late.id), Engine::Event);
         let before = |outcome: &Outcome| -> Vec<Record> {
             outcome.records.iter().take_while(|record| record.at.0 < us).cloned().collect()
         };

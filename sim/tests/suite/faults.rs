@@ -9,22 +9,17 @@ use dacapo_core::{
 };
 use dacapo_engines::run;
 use dacapo_harness::{
-    End, Engine, Family, Fault, Harm, Outcome, Plan, PlanError, Profile, RunOptions, Trigger,
+    End, Engine, Family, Fault, Harm, Outcome, Plan, PlanError, RunOptions, Trigger,
     plans::{fault::points, plan::Survivors},
-    runs::{marks, recorder::Keep},
+    runs::marks,
 };
 
-use crate::support::{Flaw, Tally, at, on, short};
+use crate::support::{Flaw, Tally, at, on, plan_with, short, survives};
 
 /// A plan without faults but these.
 fn plan(faults: Vec<(Trigger, u64, Harm)>) -> Plan {
-    let mut plan = Plan::draw(&Tally(Flaw::None), 5, &Profile { families: [].into(), ..short() });
+    let mut plan = plan_with(5, Family::CrashBus, faults);
     plan.settings.survivors = Survivors::All;
-    plan.faults = faults
-        .into_iter()
-        .zip(1..)
-        .map(|((trigger, duration_us, what), id)| Fault { id, family: Family::CrashBus, trigger, duration_us, what })
-        .collect();
     plan
 }
 
@@ -35,9 +30,7 @@ fn crash(host: &str, silent: bool) -> Harm {
 const ENGINES: [Engine; 3] = [Engine::Stack, Engine::Turmoil, Engine::Event];
 
 fn carry_out_on(engine: Engine, plan: &Plan) -> Outcome {
-    let options = RunOptions { engine, keep: Keep::All, ..RunOptions::default() };
-    let outcome = run(&Tally(Flaw::None), plan, &options).expect("the plan is right");
-    assert!(outcome.passed(), "{engine:?} {:?} {:#?}", outcome.end, outcome.violation);
+    let outcome = survives(plan, engine);
     assert_eq!(outcome.operations_succeeded, 23, "twenty additions and three looks");
     outcome
 }

@@ -5,13 +5,9 @@ use dacapo_core::{
     trace::{Frame, Record, What},
     wire::{ErrorCode, FromBus, ToBus},
 };
-use dacapo_engines::run;
-use dacapo_harness::{
-    Engine, Family, Fault, Harm, Outcome, Plan, RunOptions, Trigger,
-    runs::{marks, recorder::Keep},
-};
+use dacapo_harness::{Engine, Family, Fault, Harm, Outcome, Plan, Trigger, runs::marks};
 
-use crate::support::{Flaw, Tally, short};
+use crate::support::{Flaw, Tally, short, survives};
 
 fn guarded(seed: u64, engine: Engine) -> Outcome {
     let mut plan = Plan::draw(&Tally(Flaw::None), seed, &short());
@@ -20,10 +16,7 @@ fn guarded(seed: u64, engine: Engine) -> Outcome {
     let duration_us = plan.settings.duration_us;
     let (trigger, what) = (Trigger::At { us: 0 }, Harm::Hostile {});
     plan.faults.push(Fault { id: 9_999, family: Family::HostileClient, trigger, duration_us, what });
-    let options = RunOptions { engine, keep: Keep::All, ..RunOptions::default() };
-    let outcome = run(&Tally(Flaw::None), &plan, &options).expect("the plan is right");
-    assert!(outcome.passed(), "seed {seed}: {:?} {:#?}", outcome.end, outcome.violation);
-    outcome
+    survives(&plan, engine)
 }
 
 fn shown(records: &[Record], name: &'static str) -> Vec<u64> {

@@ -3,24 +3,19 @@
 
 use dacapo_core::{NodeName, trace::What};
 use dacapo_harness::{
-    Engine, Family, Fault, Harm, Outcome, Plan, Profile, Trigger,
+    Engine, Family, Harm, Outcome, Plan, Trigger,
     plans::{fault::points, plan::StoreKind},
     runs::marks,
 };
 
-use crate::support::{Flaw, Tally, at, short, survives};
+use crate::support::{at, plan_with, survives};
 
 const ENGINES: [Engine; 3] = [Engine::Event, Engine::Stack, Engine::Turmoil];
 
 fn plan(seed: u64, faults: Vec<(Trigger, u64, Harm)>) -> Plan {
-    let mut plan = Plan::draw(&Tally(Flaw::None), seed, &Profile { families: [].into(), ..short() });
+    let mut plan = plan_with(seed, Family::Backup, faults);
     plan.settings.store = StoreKind::Disk;
     plan.settings.older = None;
-    plan.faults = faults
-        .into_iter()
-        .zip(1..)
-        .map(|((trigger, duration_us, what), id)| Fault { id, family: Family::Backup, trigger, duration_us, what })
-        .collect();
     plan
 }
 

@@ -5,19 +5,11 @@ use dacapo_core::{
     NodeName, Timestamp,
     trace::{Record, What},
 };
-use dacapo_engines::run;
-use dacapo_harness::{
-    Engine, Family, Fault, Harm, Outcome, Plan, RunOptions, Trigger, plans::plan::hosts, runs::recorder::Keep,
-};
+use dacapo_harness::{Engine, Family, Fault, Harm, Outcome, Plan, Trigger, plans::plan::hosts};
 
-use crate::support::{Flaw, Tally, plan};
+use crate::support::{Flaw, Tally, carry_out, plan};
 
 const ENGINES: [Engine; 2] = [Engine::Stack, Engine::Event];
-
-fn carry_out(engine: Engine, plan: &Plan) -> Outcome {
-    let options = RunOptions { engine, keep: Keep::All, ..RunOptions::default() };
-    run(&Tally(Flaw::None), plan, &options).expect("the plan can be carried out")
-}
 
 /// What was done, by whom and when; without steps, which a record that is gone shifts.
 fn actions(records: &[Record], counts: impl Fn(&Record) -> bool) -> Vec<(Timestamp, NodeName, What)> {
@@ -50,13 +42,13 @@ fn a_fault_that_never_fired_was_not_there() {
         let mut taken_out = 0;
         for seed in 1..=seeds {
             let plan = plan(seed);
-            let whole = carry_out(engine, &plan);
+            let whole = carry_out(&plan, engine);
             for never in whole.faults.iter().filter(|fault| fault.begun == 0) {
                 let fault = plan.faults.iter().find(|fault| fault.id == never.id).expect("it is in the plan");
                 if acts_always(fault) || !whole.passed() {
                     continue;
                 }
-                let without = carry_out(engine, &plan.clone().without_fault(never.id));
+                let without = carry_out(&plan.clone().without_fault(never.id), engine);
                 let rest = |outcome: &Outcome| actions(&outcome.records, |record| !is_about(record, never.id));
                 assert_eq!(rest(&whole), rest(&without), "{engine:?}, seed {seed}, fault {}", never.id);
                 taken_out += 1;
@@ -72,7 +64,7 @@ fn whatever_comes_before_a_fault_does_not_know_of_it() {
         let (mut taken_out, mut compared) = (0, 0);
         for seed in 1..=16 {
             let plan = plan(seed);
-            let whole = carry_out(engine, &plan);
+            let whole = carry_out(&plan, engine);
             // One of each kind of trigger is enough of each plan.
             let on = plan.faults.iter().filter(|fault| matches!(fault.trigger, Trigger::On { .. })).take(1);
             let at = plan.faults.iter().filter(|fault| matches!(fault.trigger, Trigger::At { us } if us > 0)).take(2);
@@ -81,7 +73,7 @@ fn whatever_comes_before_a_fault_does_not_know_of_it() {
                 if !whole.records.iter().any(begins) {
                     continue;
                 }
-                let without = carry_out(engine, &plan.clone().without_fault(fault.id));
+                let without = carry_out(&plan.clone().without_fault(fault.id), engine);
                 let before = up_to(&whole.records, begins);
                 assert_eq!(before, &without.records[..before.len()], "{engine:?}, seed {seed}, {}", fault.describe());
                 taken_out += 1;
@@ -101,7 +93,7 @@ fn whatever_comes_before_an_operation_does_not_know_of_it() {
         let mut compared = 0;
         for seed in 1..=dacapo_testkit::repeats(3, 8) {
             let plan = plan(seed);
-            let whole = carry_out(engine, &plan);
+            let whole = carry_out(&plan, engine);
             for operation in plan.operations.iter().skip(seed as usize % 5).step_by(7) {
                 // What must come after the healing is computed from what is open then, sent or not.
                 let sent = |record: &Record| match record.what {
@@ -109,7 +101,7 @@ fn whatever_comes_before_an_operation_does_not_know_of_it() {
                     What::Healed { .. } => true,
                     _ => false,
                 };
-                let without = carry_out(engine, &plan.clone().without_operation(operation.id));
+                let without = carry_out(&plan.clone().without_operation(operation.id), engine);
                 let before = up_to(&whole.records, sent);
                 assert_eq!(before, &without.records[..before.len()], "{engine:?}, seed {seed}, {operation:?}");
                 compared += before.len();
@@ -146,8 +138,8 @@ fn what_happens_to_a_host_without_part_in_anything_touches_nobody_else() {
         ] {
             let (plan, host) = idle_customer(what.clone());
             assert_eq!(host, idle);
-            let whole = carry_out(engine, &plan);
-            let without = carry_out(engine, &plan.clone().without_fault(9_999));
+            let whole = carry_out(&plan, engine);
+            let without = carry_out(&plan.clone().without_fault(9_999), engine);
             assert_eq!(whole.faults.last().map(|fault| fault.begun), Some(1), "{engine:?}: it happened");
             let of_others =
                 |outcome: &Outcome| actions(&outcome.records, |record| record.node != idle && !is_about(record, 9_999));

@@ -9,7 +9,7 @@ use dacapo_core::{
     trace::{Record, What},
 };
 use dacapo_engines::run;
-use dacapo_harness::{Engine, Outcome, Plan, Profile, RunOptions, Trigger, runs::recorder::Keep};
+use dacapo_harness::{Engine, Family, Fault, Harm, Outcome, Plan, Profile, RunOptions, Trigger, runs::recorder::Keep};
 use dacapo_properties::{
     Operation, Property, Scenario, ServiceSpec, Verdict, Violation,
     scenario::{Draw, DrawnWorkload},
@@ -238,9 +238,28 @@ pub(crate) fn on(point: &str, nth: u64) -> Trigger {
     Trigger::On { host: NodeName::of("bus"), point: point.to_owned(), identity: None, nth }
 }
 
+/// The plan of a seed with no faults but these, each with its trigger and its duration.
+pub(crate) fn plan_with(seed: u64, family: Family, faults: Vec<(Trigger, u64, Harm)>) -> Plan {
+    let mut plan = Plan::draw(&Tally(Flaw::None), seed, &Profile { families: [].into(), ..short() });
+    plan.faults = faults
+        .into_iter()
+        .zip(1..)
+        .map(|((trigger, duration_us, what), id)| Fault { id, family, trigger, duration_us, what })
+        .collect();
+    plan
+}
+
+/// Options that keep all records.
+pub(crate) fn options(engine: Engine) -> RunOptions {
+    RunOptions { engine, keep: Keep::All, ..RunOptions::default() }
+}
+
+pub(crate) fn carry_out(plan: &Plan, engine: Engine) -> Outcome {
+    run(&Tally(Flaw::None), plan, &options(engine)).expect("the plan is right")
+}
+
 pub(crate) fn survives(plan: &Plan, engine: Engine) -> Outcome {
-    let options = RunOptions { engine, keep: Keep::All, ..RunOptions::default() };
-    let outcome = run(&Tally(Flaw::None), plan, &options).expect("the plan is right");
+    let outcome = carry_out(plan, engine);
     assert!(outcome.passed(), "seed {} on {engine}: {:?} {:#?}", plan.seed, outcome.end, outcome.violation);
     outcome
 }
