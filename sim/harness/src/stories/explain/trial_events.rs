@@ -36,7 +36,7 @@ pub(super) fn lines(past: &Past<'_>, plan: &Plan) -> Vec<Line> {
     let shown = choose_events(&events, &differs);
     let secrets = plan.trial().map_or_default(|trial| trial.secrets.clone());
     let mut lines = vec![LineKind::Heading.line("The log from that request on:")];
-    for (event, source) in shown.iter().zip(handlings::story::lines_of(past, &shown)) {
+    for (event, source) in shown.iter().zip(handlings::lines_of(past, &shown)) {
         let mut line = LineKind::Detail.line(describe_event(past, event, &secrets));
         line.is_deciding = differs(event);
         line.role = (line.is_deciding && source.is_some()).then_some(Role::Emit);

@@ -5,7 +5,7 @@
 
 use dacapo_core::{
     Event,
-    finding::{Line, LineKind, Role, Source},
+    finding::{Line, LineKind, Role},
     invocation::Kind,
     trace::What,
 };
@@ -89,12 +89,6 @@ pub(in crate::stories::explain) fn of_fold(past: &Past<'_>) -> Option<Line> {
     let mut line = deciding(line, Some(fold.stack.first()?), Some(Role::Fold));
     line.mistake = Some(format!("Wrong state after {event_type} in {service}"));
     Some(line)
-}
-
-/// The source line that emitted each of these events.
-pub(in crate::stories::explain) fn lines_of(past: &Past<'_>, events: &[&Event]) -> Vec<Option<Source>> {
-    let handlings = Handlings::of(past);
-    events.iter().map(|event| handlings.line_of(event).cloned()).collect()
 }
 
 impl<'a> Handlings<'a> {
