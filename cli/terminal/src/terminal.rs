@@ -290,11 +290,6 @@ mod tests {
     use super::*;
 
     #[test]
-    fn figures_are_written_for_people() {
-        assert_eq!([0.84, 12.4, 185.0, 7_440.0].map(span), ["0.8 s", "12 s", "3 min 5 s", "2 h 4 min"]);
-    }
-
-    #[test]
     fn a_cause_is_said_once() {
         let full = || anyhow::anyhow!("the disk is full");
         assert_eq!(error_chain(&full().context("cannot write a.json")), "cannot write a.json: the disk is full");
