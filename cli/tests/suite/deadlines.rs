@@ -30,7 +30,6 @@ const CALM: [&str; 2] = ["--profile", "calm"];
 
 fn simulated(service: &str, workload: &str, flags: &[&str]) -> (i32, String) {
     let trial = Trial::of("deadlines");
-    std::fs::create_dir(trial.scratch.join("services")).expect("can be made");
     trial.write("services/shop.lua", &[SHOP, service].concat());
     trial.write("w.lua", &[WORKLOAD, workload].concat());
     let own = ["sim", "--services", "services", "--workload", "w.lua", "--lasting", "3s", "-n1", "-j1", "--no-shrink"];

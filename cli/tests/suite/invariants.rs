@@ -2,7 +2,7 @@
 
 use std::{fs, path::Path};
 
-use crate::support::{Scratch, code, run, stderr, stdout};
+use crate::support::{Scratch, code, run, stderr, stdout, write};
 
 /// Charges each order. Order 1 is shipped after a day, and order 2 is reminded for ever. Order 3 is forgotten.
 const SHOP: &str = r#"bus:register("shop")
@@ -38,9 +38,8 @@ fn shop(name: &str, orders: u32, invariants: &str) -> Scratch {
           return list
         end)\n{invariants}"
     );
-    fs::create_dir(scratch.join("services")).expect("is made");
-    fs::write(scratch.join("services/shop.lua"), SHOP).expect("is written");
-    fs::write(scratch.join("workload.lua"), workload).expect("is written");
+    write(&scratch, "services/shop.lua", SHOP);
+    write(&scratch, "workload.lua", &workload);
     scratch
 }
 

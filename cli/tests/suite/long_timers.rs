@@ -1,8 +1,6 @@
 //! A campaign warns of a `within` that is shorter than a timer for which its ids wait, and of no other.
 
-use std::fs;
-
-use crate::support::{Scratch, ends};
+use crate::support::{Scratch, ends, write};
 
 /// Each case fills in what happens besides `Placed` and `Paid`.
 const SHOP: &str = r#"bus:register("shop")
@@ -43,9 +41,8 @@ end)";
 fn campaign(case: &str, declaration: &str, kind: &str) -> String {
     let scratch = Scratch::new("long-timers");
     let workload = format!("local kind = '{kind}'\n{WORKLOAD}\n{declaration}");
-    fs::create_dir(scratch.join("services")).expect("is made");
-    fs::write(scratch.join("services/shop.lua"), SHOP.replace("CASE", case)).expect("is written");
-    fs::write(scratch.join("workload.lua"), workload).expect("is written");
+    write(&scratch, "services/shop.lua", &SHOP.replace("CASE", case));
+    write(&scratch, "workload.lua", &workload);
     ends(0, &scratch, "sim --profile calm --lasting 2s --seeds 2 --no-shrink -j1 --strict")
 }
 

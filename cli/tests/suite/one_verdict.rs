@@ -1,12 +1,12 @@
 //! `dacapo sim` and a test in Rust reach the same conclusion on the same project, whatever it leaves untested.
 
-use std::{fs, time::Duration};
+use std::time::Duration;
 
 use dacapo_engines::lua::LuaScenario;
 use dacapo_properties::Scenario as _;
 use dacapo_sim::prelude::{CheckError, Engine, Family, Faults, Operation, Simulation, seeds};
 
-use crate::support::{Scratch, code, run, stderr, stdout};
+use crate::support::{Scratch, code, run, stderr, stdout, write};
 
 const PASSED: i32 = 0;
 const VIOLATED: i32 = 1;
@@ -107,9 +107,8 @@ impl Project {
         };
         let requests: Vec<_> = (0..self.customers).cycle().zip(self.requests).map(request).collect();
         let workload = format!("bus:workload(function() return {{ {} }} end)\n{}", requests.join(", "), self.rules);
-        fs::create_dir(folder.join("services")).expect("can be made");
-        fs::write(folder.join("services/shop.lua"), [SHOP, self.more_service].concat()).expect("can be written");
-        fs::write(folder.join("workload.lua"), workload).expect("can be written");
+        write(&folder, "services/shop.lua", &[SHOP, self.more_service].concat());
+        write(&folder, "workload.lua", &workload);
         folder
     }
 

@@ -4,7 +4,7 @@ use std::{fs, path::Path};
 
 use serde_json::Value;
 
-use crate::support::{Scratch, code, run, stderr, stdout};
+use crate::support::{Scratch, code, run, stderr, stdout, write};
 
 const INVARIANT: &str =
     "local function once(order) assert(not order.has_ended, 'ends twice'); order.has_ended = true end
@@ -13,18 +13,12 @@ const INVARIANT: &str =
 /// This seed finds the README's bug.
 const SIM: &str = "sim --seed 10 --lasting 4s --no-shrink -j1";
 
-fn save(project: &Path, file: &str, text: &str) {
-    let file = project.join(file);
-    fs::create_dir_all(file.parent().expect("is in the project")).expect("is made");
-    fs::write(file, text).expect("is written");
-}
-
 /// The README's orders with requests at fixed times, and with this in the place of their invariant.
 fn expiry(name: &str, rule: &str) -> Scratch {
     let scratch = Scratch::new(name);
-    save(&scratch, "services/orders.lua", include_str!("../../../examples/expiry/services/orders.lua"));
+    write(&scratch, "services/orders.lua", include_str!("../../../examples/expiry/services/orders.lua"));
     let workload = include_str!("released/expiry/workload.lua");
-    save(&scratch, "workload.lua", &workload.replace("require(\"invariants\")\n", rule));
+    write(&scratch, "workload.lua", &workload.replace("require(\"invariants\")\n", rule));
     scratch
 }
 
@@ -59,7 +53,7 @@ fn the_invariants_beside_a_workload_are_loaded_once() {
     let counted = format!("loads = (loads or 0) + 1 assert(loads == 1) {INVARIANT}");
     for (name, line) in [("policy-beside", ""), ("policy-required", "require('invariants')\n")] {
         let project = expiry(name, line);
-        save(&project, "invariants.lua", &counted);
+        write(&project, "invariants.lua", &counted);
         assert!(says(&project, SIM, 1).contains("VIOLATED paid_or_expired"));
     }
 }
@@ -82,7 +76,7 @@ fn an_offered_acceptance_matches_with_and_without_shrinking() {
         let offered = text.lines().find(|line| line.contains("-- accept:")).expect("offers one");
         assert!(!(line == SIM && offered.contains("\"after\"")), "{offered}");
         let workload = fs::read_to_string(project.join("workload.lua")).expect("is there");
-        save(&project, "workload.lua", &(workload + &offered.replace(r#""reason": """#, r#""reason": "known""#)));
+        write(&project, "workload.lua", &(workload + &offered.replace(r#""reason": """#, r#""reason": "known""#)));
         says(&project, &format!("{line} --seeds 10"), 0);
     }
 }
@@ -142,21 +136,21 @@ fn an_update_that_the_former_release_cannot_read_fails() {
           end
           return list
         end)";
-    save(&project, "workload.lua", only_adding);
+    write(&project, "workload.lua", only_adding);
     let former = read("services/shop.lua");
-    save(&project, "services/shop.lua", &former.replace("{ count = count }", "{ count = count, unit = 'kg' }"));
+    write(&project, "services/shop.lua", &former.replace("{ count = count }", "{ count = count, unit = 'kg' }"));
     let sim = "sim --seeds 4 --faults rolling-update --no-shrink -j1";
-    save(&project, "services/former/shop.lua", &former);
+    write(&project, "services/former/shop.lua", &former);
     says(&project, sim, 0);
 
-    save(&project, "services/former/shop.lua", &former.replace("if not count_of(data) then", "if data.unit then"));
+    write(&project, "services/former/shop.lua", &former.replace("if not count_of(data) then", "if data.unit then"));
     assert!(says(&project, sim, 1).contains("VIOLATED update_parks_no_key"));
 
     // This former release cannot read some of its own events, and the update is the fix.
     let broken =
         read("services/former/shop.lua").replace("{ count = count }", "{ count = count, unit = count == 3 or nil }");
-    save(&project, "services/former/shop.lua", &broken);
-    save(&project, "services/shop.lua", &former);
+    write(&project, "services/former/shop.lua", &broken);
+    write(&project, "services/shop.lua", &former);
     fs::remove_dir_all(project.join(".dacapo")).expect("is there");
     says(&project, sim, 0);
 }
@@ -165,7 +159,7 @@ fn an_update_that_the_former_release_cannot_read_fails() {
 #[cfg(target_os = "linux")]
 fn a_program_that_cannot_start_is_reported_with_the_date() {
     let scratch = crate::support::scratch_for_programs("policy-date");
-    save(&scratch, "w.lua", "bus:workload(function() return { { service = 'app', path = '/' } } end)");
+    write(&scratch, "w.lua", "bus:workload(function() return { { service = 'app', path = '/' } } end)");
     for verb in ["sim --seeds 1", "replay 1"] {
         let text = says(&scratch, &format!("{verb} --profile calm --program app=/bin/false --workload w.lua"), 2);
         assert!(text.contains("cannot start") && text.contains("runs begin at 2026-01-01"), "{text}");

@@ -8,7 +8,7 @@ use std::{
 use dacapo_engines::lua::LuaScenario;
 use dacapo_harness::{Family, Plan, Profile, Trigger, campaigns::mix::Mix, plans::plan::StoreKind};
 
-use crate::support::{Scratch, code, run, stderr, stdout};
+use crate::support::{Scratch, code, run, stderr, stdout, write};
 
 /// A handler bills each order, with an id and an amount that only its event tells.
 const BILLING: &str = r#"bus:register("shop")
@@ -43,9 +43,8 @@ const PAYING: &str = r#"bus:actions({ service = "shop",
 
 fn project(name: &str, service: &str, workload: &str) -> Scratch {
     let scratch = Scratch::new(name);
-    fs::create_dir(scratch.join("services")).expect("is made");
-    fs::write(scratch.join("services/shop.lua"), service).expect("is written");
-    fs::write(scratch.join("workload.lua"), workload).expect("is written");
+    write(&scratch, "services/shop.lua", service);
+    write(&scratch, "workload.lua", workload);
     scratch
 }
 

@@ -4,7 +4,7 @@ use std::fs;
 
 use crate::{
     readme::commands::example,
-    support::{Scratch, code, planted::lines, run, stderr, stdout},
+    support::{Scratch, code, planted::lines, run, stderr, stdout, write},
 };
 
 /// A report fits a screen of so many rows.
@@ -36,9 +36,8 @@ end)
 "#;
 
 fn shop(scratch: Scratch) -> Scratch {
-    fs::create_dir(scratch.join("services")).expect("is made");
-    fs::write(scratch.join("services/shop.lua"), SERVICE).expect("is written");
-    fs::write(scratch.join("workload.lua"), WORKLOAD).expect("is written");
+    write(&scratch, "services/shop.lua", SERVICE);
+    write(&scratch, "workload.lua", WORKLOAD);
     scratch
 }
 

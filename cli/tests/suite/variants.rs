@@ -4,7 +4,7 @@ use std::fs;
 
 use dacapo_core::workflow::ReachedVariants;
 
-use crate::support::{Scratch, prints};
+use crate::support::{Scratch, prints, write};
 
 /// An order is confirmed, or refunded if its approval comes after its deadline.
 const SHOP: &str = "bus:register('shop')
@@ -30,9 +30,8 @@ const WORKLOAD: &str = "bus:publisher('front')
 #[test]
 fn variants_do_not_depend_on_the_workers_hold_no_data_and_can_be_replayed() {
     let scratch = Scratch::new("variants");
-    fs::create_dir(scratch.join("services")).expect("is made");
     for (name, text) in [("services/shop.lua", SHOP), ("services/relay.lua", RELAY), ("workload.lua", WORKLOAD)] {
-        fs::write(scratch.join(name), text).expect("is written");
+        write(&scratch, name, text);
     }
     let [one, two] = [1, 2].map(|jobs| {
         prints(0, &scratch, &format!("sim --profile calm --lasting 4s --engine event --seeds 2 --jobs {jobs}"));

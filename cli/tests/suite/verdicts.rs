@@ -6,7 +6,7 @@ use std::{collections::BTreeSet, fs, process::Output};
 use dacapo_testkit::repeats;
 use serde_json::Value;
 
-use crate::support::{Scratch, code, dacapo, run, stderr, stdout};
+use crate::support::{Scratch, code, dacapo, run, stderr, stdout, write};
 
 const PURSES: &str = include_str!("verdicts/purses.lua");
 const WORKLOAD: &str = include_str!("verdicts/workload.lua");
@@ -20,14 +20,13 @@ struct Project(Scratch);
 impl Project {
     fn of(test: &str, service: &str, workload: &str) -> Self {
         let project = Self(Scratch::new(&format!("verdicts-{test}")));
-        fs::create_dir(project.0.path().join("services")).expect("can be made");
         project.write("services/purses.lua", service);
         project.write("workload.lua", workload);
         project
     }
 
     fn write(&self, file: &str, text: &str) {
-        fs::write(self.0.path().join(file), text).expect("can be written");
+        write(&self.0, file, text);
     }
 
     fn run(&self, line: &str) -> Output {

@@ -93,7 +93,6 @@ fn programs_that_cannot_start_are_told_soon_with_what_they_wrote_and_what_they_d
 #[test]
 fn a_script_runs_beside_a_program_and_the_story_speaks_of_their_events() {
     let trial = Trial::of("bus-script");
-    std::fs::create_dir(trial.scratch.join("services")).expect("can be made");
     let echo = r#"bus:register("echo")
 bus:add_event_listener("Answered", function(_, key, correlation) bus:send("Echoed", "echo", true, correlation, {}) end)"#;
     trial.write("services/echo.lua", echo);
@@ -133,7 +132,6 @@ bus:every(86400, "sweep", function() error("it fails") end)"#;
 bus:time_passes(5, 30 * 86400)
 bus:sometimes("due", function(event) return event.type == "Due" end)"#;
     let trial = Trial::of("bus-month");
-    std::fs::create_dir(trial.scratch.join("services")).expect("can be made");
     trial.write("services/later.lua", SCRIPT);
     let flags = ["--services", "services", "--profile", "calm", "--seeds", "1"];
     let Some(failed) = simulated_with(&trial, &[WORKLOAD, MONTH].concat(), &flags) else { return };
@@ -156,7 +154,6 @@ bus:add_event_listener("Answered", function() end)"#;
 bus:faults({ { at = 0, lasting = 6,
   harm = { kind = "deadline_passes", waits = "service", share_permille = 1000, lag_us = 300000, deadlines = 1 } } })"#;
     let trial = Trial::of("bus-deadline");
-    std::fs::create_dir(trial.scratch.join("services")).expect("can be made");
     trial.write("services/later.lua", SCRIPT);
     let flags = ["--services", "services", "--profile", "calm", "--seeds", "1"];
     let Some(found) = simulated_with(&trial, &[WORKLOAD, FAULT].concat(), &flags) else { return };
@@ -169,7 +166,6 @@ fn requests_wait_for_events_among_programs_also_across_a_restore() {
 bus:faults({ { at = 1, lasting = 2, harm = { kind = "restore", asked_us = 0 } } })
 bus:workflow("approved_orders_are_paid", { begins = "Approved", ends = "Paid" })"#;
     let trial = Trial::of("bus-waits");
-    std::fs::create_dir(trial.scratch.join("services")).expect("can be made");
     trial.write("services/orders.lua", include_str!("../../../sim/tests/suite/lua/approvals.lua"));
     let workload = [include_str!("../../../sim/tests/suite/lua/waiting.lua"), RESTORE].concat();
     let flags = ["--services", "services", "--profile", "calm", "--seeds", "1", "--verify", "--stats"];

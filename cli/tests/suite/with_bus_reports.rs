@@ -2,7 +2,7 @@
 
 #![cfg(target_os = "linux")]
 
-use std::{fs, process::Command, time::Duration};
+use std::{process::Command, time::Duration};
 
 use dacapo_programs::{Faults, Operation, Simulation, executable, seed};
 use serde_json::json;
@@ -100,7 +100,6 @@ fn an_emit_after_its_step_fails_a_campaign() {
 fn a_script_is_judged_beside_a_program_that_reports_nothing_and_the_summary_names_that_one() {
     let Some(subject) = Subject::in_python("silent") else { return };
     subject.trial.write("counts.py", &format!("import os; del os.environ['DACAPO_FOLDS']{PYTHON}"));
-    fs::create_dir(subject.trial.scratch.join("services")).expect("can be made");
     let script = r#"bus:register("notes") bus:add_event_listener("Asked", function() end)"#;
     subject.trial.write("services/notes.lua", script);
     assert_prints(

@@ -10,8 +10,8 @@ use proptest::{
 };
 use serde_json::Value;
 
-use super::{says, write};
-use crate::support::Scratch;
+use super::says;
+use crate::support::{Scratch, write};
 
 const WORKLOAD: &str = include_str!("workload.lua");
 
@@ -35,7 +35,6 @@ fn a_check_finds_the_violations_of_the_simulator_however_often_it_is_interrupted
     for seed in 1..=dacapo_testkit::repeats(2, 12) {
         let scratch = Scratch::new("check-simulated");
         let here = scratch.path();
-        fs::create_dir(here.join("services")).unwrap();
         write(here, "services/shop.lua", include_str!("shop.lua"));
         write(here, "workload.lua", WORKLOAD);
         let text =
@@ -77,7 +76,6 @@ fn a_check_finds_the_violations_of_the_simulator_however_often_it_is_interrupted
 fn a_case_that_is_still_on_its_way_is_no_simulated_variant() {
     let scratch = Scratch::new("check-unfinished");
     let here = scratch.path();
-    fs::create_dir(here.join("services")).unwrap();
     write(here, "services/shop.lua", include_str!("shop.lua"));
     // This ends the run while some orders are open.
     write(

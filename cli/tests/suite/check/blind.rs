@@ -5,8 +5,8 @@ use std::{fs, path::Path};
 use dacapo_core::digest::digest_of;
 use serde_json::{Value, json};
 
-use super::{OF_STORE, ids, report, says, viewed, write};
-use crate::support::{Scratch, process::bus};
+use super::{OF_STORE, ids, report, says, viewed};
+use crate::support::{Scratch, process::bus, write};
 
 const SHOP: &str = "
     bus:workflow('order', { begins = 'Placed', ends = 'Shipped', within = 0, by = function(event) return event.data.order end })

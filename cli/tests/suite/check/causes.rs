@@ -2,10 +2,11 @@
 
 use serde_json::json;
 
-use super::{OF_STORE, place_old, report, says, viewed, write};
+use super::{OF_STORE, place_old, report, says, viewed};
 use crate::support::{
     Scratch,
     process::{impatient_bus, service},
+    write,
 };
 
 const ORDER: &str = "bus:workflow('order', { begins = 'Placed', ends = 'Shipped', within = 3600 })";

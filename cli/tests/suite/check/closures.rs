@@ -6,12 +6,13 @@ use dacapo_check::{Follow, Source, follow};
 use dacapo_service::invariants::{Declarations, Invariant, Workflow, ensure};
 use serde_json::json;
 
-use super::{OF_STORE, says, shop, viewed, write};
+use super::{OF_STORE, says, shop, viewed};
 use crate::support::{
     Running, Scratch, free_port,
     http::{request, try_request},
     postgres::until,
     process::bus,
+    write,
 };
 
 const ACCEPTANCE: &str =

@@ -18,15 +18,11 @@ use crate::support::{
     postgres::until,
     prints,
     process::{Bus, at_once, bus, bus_at, impatient_bus, service},
-    run, stderr, stdout,
+    run, stderr, stdout, write,
 };
 
 const ORDER: &str = "bus:workflow('order', { begins = 'Placed', ends = 'Shipped', within = 3600 })\n";
 const OF_STORE: &str = "check invariants.lua --db bus.db";
-
-fn write(here: &Path, file: &str, text: &str) {
-    fs::write(here.join(file), text).expect("can be written");
-}
 
 /// Runs a command, and returns all that it prints.
 #[track_caller]

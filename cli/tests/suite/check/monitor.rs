@@ -4,8 +4,8 @@ use std::{fs, path::Path};
 
 use serde_json::json;
 
-use super::{OF_STORE, ORDER, place_old, says, shop, write};
-use crate::support::{Running, Scratch, http::request, postgres::until, process::bus};
+use super::{OF_STORE, ORDER, place_old, says, shop};
+use crate::support::{Running, Scratch, http::request, postgres::until, process::bus, write};
 
 struct Monitor {
     running: Running,

@@ -7,7 +7,7 @@ use std::{
     process::Stdio,
 };
 
-use crate::support::{Scratch, code, dacapo, scratch_for_programs, stderr, stdout, trial::assert_prints};
+use crate::support::{Scratch, code, dacapo, scratch_for_programs, stderr, stdout, trial::assert_prints, write};
 
 const SIM: &str = "sim -j 1 --profile calm --lasting 1s --no-shrink --compose compose.yaml";
 
@@ -37,10 +37,6 @@ fn project(test: &str, module: &str) -> Scratch {
         write(&scratch, file, text);
     }
     scratch
-}
-
-fn write(folder: &Path, file: &str, text: &str) {
-    fs::write(folder.join(file), text).expect("can be written");
 }
 
 fn said_with(folder: &Path, line: &str, mode: Option<&str>) -> (i32, String) {

@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use crate::support::{Scratch, ends};
+use crate::support::{Scratch, ends, write};
 
 #[test]
 fn forgetting_holds_under_power_cuts_and_failing_syncs() {
@@ -37,9 +37,8 @@ bus:at_the_end("shows_names", function(_, responses)
   for _, it in ipairs(responses) do assert(it.method ~= "GET" or it.status ~= 200 or it.body.name == "Ann") end
 end)"#;
     let scratch = Scratch::new("forget-at-the-end");
-    fs::create_dir(scratch.join("services")).expect("is made");
-    fs::write(scratch.join("services/users.lua"), USERS).expect("is written");
-    fs::write(scratch.join("workload.lua"), WORKLOAD).expect("is written");
+    write(&scratch, "services/users.lua", USERS);
+    write(&scratch, "workload.lua", WORKLOAD);
     assert!(ends(0, &scratch, "sim --seeds 10 --stats").contains("person-forgotten"));
     assert!(ends(1, &scratch, "sim --seeds 10 --no-shrink --faults person-forgotten").contains("VIOLATED shows_names"));
 }

@@ -7,7 +7,7 @@ use dacapo_service::Client;
 use serde_json::{Value, json};
 
 use super::{questions::event, with_people};
-use crate::support::{Running, browser::Browser, code, prints, run};
+use crate::support::{Running, browser::Browser, code, prints, run, write};
 
 const SHOP: &str = r#"
 bus:register("shop")
@@ -58,10 +58,9 @@ async fn open(browser: &mut Browser, link: &str) {
 fn a_stranded_order_is_found_and_was_never_simulated() {
     with_people("page-workflows", async |scratch, [mut browser]| {
         let here = scratch.path();
-        fs::create_dir(here.join("services")).expect("can be made");
-        fs::write(here.join("services/shop.lua"), SHOP).expect("can be written");
-        fs::write(here.join("workload.lua"), WORKLOAD).expect("can be written");
-        fs::write(here.join("invariants.lua"), INVARIANTS).expect("can be written");
+        write(here, "services/shop.lua", SHOP);
+        write(here, "workload.lua", WORKLOAD);
+        write(here, "invariants.lua", INVARIANTS);
         prints(0, here, "sim --services services --workload workload.lua --seeds 1");
         let mut serve = Running::start(here, &["serve", "--db", "bus.db", "--listen", "127.0.0.1:0"]);
         let url = serve.line()["bus"].as_str().expect("an address").to_owned();

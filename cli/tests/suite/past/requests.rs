@@ -8,6 +8,7 @@ use super::{has, objects};
 use crate::support::{
     Scratch, prints,
     process::{bus, service},
+    write,
 };
 
 const DOOR: &str = r#"
@@ -91,8 +92,7 @@ end)
 "#;
     let scratch = Scratch::new("past-declared");
     let (directory, bus) = (scratch.path(), bus(scratch.path()));
-    fs::create_dir(directory.join("services")).expect("can be made");
-    fs::write(directory.join("services/club.lua"), SCRIPT).expect("can be written");
+    write(directory, "services/club.lua", SCRIPT);
     let club = service(directory, &bus, "services/club.lua", &["--state", "memory"]);
     for id in ["a", "b"] {
         assert_eq!(club.ask_once(id, "PUT", &format!("/members/{id}"), r#"{"name":"Zelda"}"#).0, 201);

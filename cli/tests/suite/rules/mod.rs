@@ -6,7 +6,7 @@ use std::{fs, path::Path};
 
 use serde_json::Value;
 
-use crate::support::{Scratch, code, run, stderr, stdout};
+use crate::support::{Scratch, code, run, stderr, stdout, write};
 
 const STOCK: &str = include_str!("stock.lua");
 const INVARIANTS: &str = include_str!("invariants.lua");
@@ -32,9 +32,8 @@ fn replaced(text: &str, [right, wrong]: [&str; 2]) -> String {
 
 fn project(service: &str, invariants: &str) -> Scratch {
     let scratch = Scratch::new("rules");
-    fs::create_dir(scratch.join("services")).expect("is made");
     for (file, text) in [("services/stock.lua", service), ("invariants.lua", invariants), ("workload.lua", ACTIONS)] {
-        fs::write(scratch.join(file), text).expect("is written");
+        write(&scratch, file, text);
     }
     scratch
 }

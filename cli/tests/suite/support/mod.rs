@@ -15,6 +15,7 @@ pub(crate) mod traffic;
 pub(crate) mod trial;
 
 use std::{
+    fs,
     io::{BufRead as _, BufReader},
     path::{Path, PathBuf},
     process::{Child, ChildStdout, Command, Output, Stdio},
@@ -27,6 +28,13 @@ use rustix::process::{Pid, Signal, kill_process};
 #[cfg(target_os = "linux")]
 pub(crate) fn scratch_for_programs(test: &str) -> Scratch {
     Scratch::below(Path::new(env!("CARGO_TARGET_TMPDIR")), test)
+}
+
+/// Writes a file below a directory, and makes the folders on the way to it.
+pub(crate) fn write(directory: &Path, file: &str, text: &str) {
+    let file = directory.join(file);
+    fs::create_dir_all(file.parent().expect("is in the directory")).expect("can be made");
+    fs::write(file, text).expect("can be written");
 }
 
 /// A verb that runs, with its JSON Lines; it ends with its test.

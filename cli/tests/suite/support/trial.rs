@@ -2,9 +2,9 @@
 
 #![cfg(target_os = "linux")]
 
-use std::{fs, process::Command};
+use std::process::Command;
 
-use crate::support::{Scratch, code, programs::scratch, run, skip, stderr, stdout};
+use crate::support::{Scratch, code, programs::scratch, run, skip, stderr, stdout, write};
 
 /// It ends the run when the host has said its last word.
 pub(crate) const WORKLOAD: &str = r#"
@@ -27,7 +27,7 @@ impl Trial {
     }
 
     pub(crate) fn write(&self, file: &str, text: &str) {
-        fs::write(self.scratch.join(file), text).expect("can be written");
+        write(&self.scratch, file, text);
     }
 
     /// Makes `./NAME`; none if the compiler is not installed.
