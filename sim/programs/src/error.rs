@@ -25,15 +25,9 @@ pub enum FileError {
         /// The reason.
         error: io::Error,
     },
-    /// Never returned: a setuid program runs, but without its owner's rights.
-    #[error("{0} runs with the rights of its owner (setuid), so no library can be loaded into it; use a copy without")]
-    OtherRights(PathBuf),
     /// Neither a program nor a script.
     #[error("{0} is neither a Linux program nor a script that begins with #!; name the program that runs it")]
     NoProgram(PathBuf),
-    /// Never returned: statically linked programs can be run.
-    #[error("{0} is linked statically; link it dynamically")]
-    Static(PathBuf),
     /// Its C library is not installed.
     #[error("{path} needs the loader {loader}, which this machine does not have; install it, or link statically")]
     OtherLibrary {
