@@ -7,7 +7,7 @@ use std::{
     process::{Child, Stdio},
 };
 
-use crate::support::{Scratch, code, dacapo, run, stderr, stdout};
+use crate::support::{Scratch, code, dacapo, prints, run, stderr, stdout};
 
 /// A bus with its log in a file.
 struct Bus {
@@ -174,8 +174,7 @@ fn a_token_that_is_shown_in_a_frame_is_in_no_log_at_any_level() {
     let secret = fs::read_to_string(here.join("ops.token")).expect("was written").trim().to_owned();
     let mut bus = Bus::start(here, &["--auth"]);
     // Which waits until the bus has recovered.
-    let events = run(here, &["events", "--bus", &bus.url, "--token-file", "ops.token"]);
-    assert_eq!(code(&events), 0, "{events:?}");
+    prints(0, here, &format!("events --bus {} --token-file ops.token", bus.url));
     let authority = bus.url.trim_start_matches("http://").to_owned();
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("can be made");
     let answer = runtime.block_on(async {

@@ -14,7 +14,7 @@ use std::{fs, path::Path, thread, time::Duration};
 use serde_json::json;
 
 use crate::support::{
-    Running, Scratch, code, dacapo,
+    Running, Scratch, code, dacapo, prints,
     process::{bus, service},
     run, stderr, stdout,
 };
@@ -219,8 +219,7 @@ fn what_is_wrong_with_a_script_is_said_before_anything_runs() {
     assert_eq!(code(&refused), 2);
     assert!(stderr(&refused).contains("nameless.lua never calls bus:register(name)"), "{refused:?}");
     fs::write(directory.join("workload.lua"), "bus:workload(function() return {} end)").expect("can be written");
-    let refused = run(directory, &["sim", "--services", ".", "--workload", "workload.lua"]);
-    assert_eq!(code(&refused), 2, "{refused:?}");
+    prints(2, directory, "sim --services . --workload workload.lua");
     let elsewhere = run(directory, &["replay", "1", "--scenario", "lua:services:workload.lua"]);
     assert_eq!(code(&elsewhere), 2, "{elsewhere:?}");
     assert!(stderr(&elsewhere).contains("go to where the saved plan was made"), "{elsewhere:?}");

@@ -23,8 +23,8 @@ use tokio::{
 };
 
 use crate::support::{
-    self, Scratch, code, run, stderr, stdout, traffic,
-    traffic::{PATIENCE, Server, Traffic, judge},
+    self, Scratch, code, prints, run, stderr, stdout,
+    traffic::{self, PATIENCE, Server, Traffic, judge},
 };
 
 /// On a thread that may wait, while the traffic goes on.
@@ -196,8 +196,7 @@ fn an_event_takes_one_line_however_its_data_was_laid_out() {
     assert_eq!((&object["data"]["pence"], &object["data"]["by"]), (&5.into(), &"\u{9b}31m\u{202e}ann".into()));
     let shown = events(&[]);
     assert!(shown.contains(r#""by": "\u009b31m\u202eann""#), "{shown}");
-    let exported = run(scratch.path(), &["export", "kill.db", "id:laid-out", "-o", "log.jsonl"]);
-    assert_eq!(code(&exported), 0, "{exported:?}");
+    prints(0, scratch.path(), "export kill.db id:laid-out -o log.jsonl");
     let lines = std::fs::read_to_string(scratch.path().join("log.jsonl")).expect("was written");
     assert_eq!(lines.lines().count(), 1, "{lines}");
 }

@@ -6,7 +6,7 @@ use serde_json::Value;
 use crate::support::{
     Scratch, code,
     planted::{lines, scratch},
-    run, stdout,
+    prints, run, stdout,
 };
 
 /// A campaign finds each of them within so many seeds. `dacapo bugs planted` tells how soon on
@@ -229,8 +229,7 @@ fn the_bug_of_a_follower_is_found_in_a_seed_that_passes_without_it() {
 #[test]
 fn without_a_bug_the_same_build_finds_nothing() {
     let scratch = Scratch::new("unplanted");
-    let output = run(scratch.path(), &["sim", "bank", "--seeds", "10", "--strict", "--json"]);
-    assert_eq!(code(&output), 0, "{}", stdout(&output));
+    prints(0, scratch.path(), "sim bank --seeds 10 --strict --json");
 }
 
 #[test]

@@ -3,7 +3,7 @@
 
 use std::{fs, path::Path};
 
-use crate::support::{Running, Scratch, code, run, stderr, stdout};
+use crate::support::{Running, Scratch, code, prints, run, stderr, stdout};
 
 /// A text as Windows' editors, spreadsheets and shells save it.
 fn variants(text: &str) -> Vec<(&'static str, Vec<u8>)> {
@@ -31,8 +31,7 @@ fn bus(directory: &Path, arguments: &[&str]) -> (Running, String) {
 fn a_token_is_read_however_its_file_was_saved() {
     let scratch = Scratch::new("saved-token");
     let here = scratch.path();
-    let made = run(here, &["token", "new", "ops", "--administer", "--db", "bus.db", "--output", "ops"]);
-    assert_eq!(code(&made), 0, "{made:?}");
+    prints(0, here, "token new ops --administer --db bus.db --output ops");
     let token = fs::read_to_string(here.join("ops")).expect("was written");
     let (_bus, url) = bus(here, &["--auth"]);
     for (how, bytes) in variants(&token) {

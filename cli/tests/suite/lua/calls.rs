@@ -12,7 +12,7 @@ use std::{
 use serde_json::json;
 
 use crate::support::{
-    Scratch, code,
+    Scratch, code, prints,
     process::{bus, service},
     run, stderr, stdout,
 };
@@ -165,8 +165,7 @@ fn a_default_key_is_no_difference_in_a_rehearsal() {
         let request = &bus.events(guest)[0]["data"]["call"]["request"];
         assert_eq!(request["idempotency_key"].is_null(), declaration.is_empty(), "{request}");
     }
-    let rehearsed = run(directory, &["rehearse", "welcome.lua", "--db", "bus.db"]);
-    assert_eq!(code(&rehearsed), 0, "{rehearsed:?}");
+    prints(0, directory, "rehearse welcome.lua --db bus.db");
 }
 
 #[test]

@@ -5,9 +5,8 @@ use std::{collections::BTreeSet, fs};
 use serde_json::{Value, json};
 
 use crate::support::{
-    Scratch, code,
+    Scratch, prints,
     process::{bus, impatient_bus, service},
-    run,
 };
 
 const DESK: &str = "bus:register('desk')
@@ -109,7 +108,5 @@ end)";
     let directory = scratch.path();
     fs::write(directory.join("desk.lua"), DESK).expect("can be written");
     fs::write(directory.join("w.lua"), WORKLOAD).expect("can be written");
-    let simulated =
-        run(directory, &["sim", "--strict", "--services", ".", "--workload", "w.lua", "-n", "12", "--no-shrink"]);
-    assert_eq!(code(&simulated), 0, "{}", crate::support::stdout(&simulated));
+    prints(0, directory, "sim --strict --services . --workload w.lua -n 12 --no-shrink");
 }

@@ -6,7 +6,7 @@ use serde_json::json;
 
 use crate::readme::pages::Page;
 use crate::support::{
-    Scratch, code,
+    Scratch, code, prints,
     process::{at_once, bus, impatient_bus, service},
     run, stdout,
 };
@@ -145,8 +145,7 @@ end)"#;
     fs::create_dir(&services).expect("can be made");
     save(&services, &[&Page::of("docs/guides/timers.md").block("script").join("\n")]);
     fs::write(scratch.path().join("workload.lua"), WORKLOAD).expect("can be written");
-    let simulated = run(scratch.path(), &["sim", "--profile", "calm", "--seeds", "1"]);
-    assert_eq!(code(&simulated), 0, "{}", stdout(&simulated));
+    prints(0, scratch.path(), "sim --profile calm --seeds 1");
 }
 
 #[test]
