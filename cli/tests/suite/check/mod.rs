@@ -13,26 +13,21 @@ use dacapo_service::{Client, invariants::Workflow};
 use serde_json::{Value, json};
 
 use crate::support::{
-    Running, Scratch, code,
+    Running, Scratch,
     http::request,
     postgres::until,
+    prints,
     process::{Bus, at_once, bus, bus_at, impatient_bus, service},
-    run, stderr, stdout,
+    run, stderr, stdout, write,
 };
 
 const ORDER: &str = "bus:workflow('order', { begins = 'Placed', ends = 'Shipped', within = 3600 })\n";
 const OF_STORE: &str = "check invariants.lua --db bus.db";
 
-fn write(here: &Path, file: &str, text: &str) {
-    fs::write(here.join(file), text).expect("can be written");
-}
-
 /// Runs a command, and returns all that it prints.
 #[track_caller]
 pub(crate) fn says(here: &Path, command: &str, exit: i32, parts: &[&str]) -> String {
-    let output = run(here, &command.split(' ').collect::<Vec<_>>());
-    let text = stdout(&output) + &stderr(&output);
-    assert_eq!(code(&output), exit, "{text}");
+    let text = prints(exit, here, command);
     for part in parts {
         assert!(text.contains(part), "{part} is not in {text}");
     }

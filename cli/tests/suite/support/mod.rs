@@ -15,6 +15,7 @@ pub(crate) mod traffic;
 pub(crate) mod trial;
 
 use std::{
+    fs,
     io::{BufRead as _, BufReader},
     path::{Path, PathBuf},
     process::{Child, ChildStdout, Command, Output, Stdio},
@@ -27,6 +28,13 @@ use rustix::process::{Pid, Signal, kill_process};
 #[cfg(target_os = "linux")]
 pub(crate) fn scratch_for_programs(test: &str) -> Scratch {
     Scratch::below(Path::new(env!("CARGO_TARGET_TMPDIR")), test)
+}
+
+/// Writes a file below a directory, and makes the folders on the way to it.
+pub(crate) fn write(directory: &Path, file: &str, text: &str) {
+    let file = directory.join(file);
+    fs::create_dir_all(file.parent().expect("is in the directory")).expect("can be made");
+    fs::write(file, text).expect("can be written");
 }
 
 /// A verb that runs, with its JSON Lines; it ends with its test.
@@ -110,6 +118,21 @@ pub(crate) fn run(directory: &Path, arguments: &[&str]) -> Output {
     dacapo(directory).args(arguments).output().expect("the binary can be started")
 }
 
+/// Runs a command line that must end with this exit code. Returns what it printed on stdout, and then on stderr.
+#[track_caller]
+pub(crate) fn prints(exit: i32, directory: &Path, line: &str) -> String {
+    let output = run(directory, &line.split_whitespace().collect::<Vec<_>>());
+    let text = stdout(&output) + &stderr(&output);
+    assert_eq!(code(&output), exit, "{line}: {text}");
+    text
+}
+
+/// Like [`prints`], but without line breaks, so that a sentence is found wherever it was wrapped.
+#[track_caller]
+pub(crate) fn ends(exit: i32, directory: &Path, line: &str) -> String {
+    prints(exit, directory, line).split_whitespace().collect::<Vec<_>>().join(" ")
+}
+
 /// Its exit code.
 pub(crate) fn code(output: &Output) -> i32 {
     output.status.code().unwrap_or_else(|| panic!("it ended by a signal: {output:?}"))
@@ -123,4 +146,10 @@ pub(crate) fn stdout(output: &Output) -> String {
 /// What it said on stderr.
 pub(crate) fn stderr(output: &Output) -> String {
     String::from_utf8(output.stderr.clone()).expect("it speaks UTF-8")
+}
+
+/// The last of the JSON Lines that it printed.
+pub(crate) fn last_line(stdout: &str) -> serde_json::Value {
+    let line = stdout.lines().last().expect("something was said");
+    serde_json::from_str(line).unwrap_or_else(|error| panic!("{error}: {line}"))
 }
