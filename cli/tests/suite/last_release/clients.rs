@@ -2,6 +2,7 @@
 
 use std::{env, fs, path::Path, process::Command};
 
+use dacapo_testkit::repeats;
 use serde_json::json;
 
 use super::{copy, example, rust::payment, save, step};
@@ -19,12 +20,34 @@ use crate::{
 
 const GUIDE: &str = "python-and-typescript.md";
 
+/// What the guide's blocks in Python take as given, and what calls them.
+const AROUND_BLOCKS: &str = r#"
+from dacapo import Declined, Fixture, NewEvent, Request, Step
+from fastapi import FastAPI
+from pydantic import BaseModel
+
+class Cart(BaseModel):
+    items: list[str]
+
+ROUTE
+
+async def respond(submit, body, user, idempotency_key, headers):
+    OTHER_FRAMEWORK
+
+async def main():
+    UNIT_TEST
+    async with service:
+        assert await respond(lambda step: submit(step, Cart(items=[])), {}, "ann", "first", {}) == {"number": 1}
+
+asyncio.run(main())
+"#;
+
 /// Simulates the guide's workflow. `flags` is the first line of its workload.
 fn assert_workflow_passes(directory: &Path, flags: &str) {
     let guide = step(GUIDE);
     save(directory, "invariants.lua", &guide.block("invariants").join("\n"));
     save(directory, "workload.lua", &format!("{flags}\n{}", guide.block("workload")[1..].join("\n")));
-    assert_prints(&printed(dacapo(directory).args(["sim", "--seeds", "2"])), 0, &[]);
+    assert_prints(&printed(dacapo(directory).args(["sim", "--seeds", repeats("1", "2")])), 0, &[]);
 }
 
 /// Runs a payment on a real bus, against the recipes' mock of Stripe.
@@ -39,16 +62,20 @@ fn assert_payment_passes(python: &str, command: &[&str]) {
 
 #[test]
 fn the_programs_in_python_pass() {
-    let Some(python) = python_with(&["dacapo", "starlette", "uvicorn"]) else { return };
+    let Some(python) = python_with(&["dacapo", "fastapi", "uvicorn"]) else { return };
     let (scratch, guide) = (scratch_for_programs("last-release-python"), step(GUIDE));
     save(&scratch, "shop.py", &guide.block("service").join("\n"));
     assert_workflow_passes(&scratch, &guide.block("workload")[0].replace(".venv/bin/python", &python));
 
-    // The guide's unit test takes the place of the line that runs its first service.
-    let unit_test = example(GUIDE, "python", "Fixture(service)").replace('\n', "\n    ");
-    let main = format!("from dacapo import Fixture, NewEvent\nasync def main():\n    {unit_test}\nasyncio.run(main())");
-    let stock = example(GUIDE, "python", "asyncio.run(service.run())").replace("asyncio.run(service.run())", &main);
-    assert_prints(&printed(Command::new(&python).args(["-c", &stock])), 0, &[]);
+    // The guide's other blocks take the place of the line that runs its first service.
+    let block = |text: &str| example(GUIDE, "python", text);
+    let rest = AROUND_BLOCKS
+        .replace("ROUTE", &block("cart: Cart").replace("serve(app", "# serve(app"))
+        .replace("OTHER_FRAMEWORK", &block("request = Request(").replace('\n', "\n    "))
+        .replace("UNIT_TEST", &block("Fixture(service)").replace('\n', "\n    "));
+    let stock = block("asyncio.run(service.run())").replace("asyncio.run(service.run())", &rest);
+    let bus = bus(&scratch);
+    assert_prints(&printed(Command::new(&python).args(["-c", &stock]).env("DACAPO_BUS", &bus.url)), 0, &[]);
 
     assert_payment_passes(&python, &[&python, &copy("programs/payment.py").to_string_lossy()]);
 }
@@ -66,9 +93,7 @@ fn the_programs_in_typescript_compile_and_pass() {
     for file in ["given.d.ts", "payment.ts"] {
         fs::copy(copy("programs").join(file), scratch.join(file)).expect("is copied");
     }
-    // The project's own release of TypeScript loads these types unasked.
-    let mut compiler = Command::new(client.join("node_modules/.bin/tsc"));
-    assert_prints(&printed(compiler.args(["--types", "node"]).current_dir(&*scratch)), 0, &[]);
+    assert_prints(&printed(Command::new(client.join("node_modules/.bin/tsc")).current_dir(&*scratch)), 0, &[]);
 
     assert_workflow_passes(&scratch, &guide.block("twin of the flags")[0]);
     assert_payment_passes(&python, &["node", &scratch.join("dist/payment.js").to_string_lossy()]);

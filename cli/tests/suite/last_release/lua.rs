@@ -140,7 +140,12 @@ fn each_list_of_actions_runs_in_a_campaign() {
         // Some blocks are only entries of a list, and take an order as given.
         let given =
             if block.contains("makes = \"order\"") { "" } else { "{ 'POST /orders/{order}', makes = 'order' }," };
-        let list = format!("bus:actions({{ service = 'orders', {given} {block} }})");
+        let list = if block.starts_with("stories") {
+            // A story names the actions of the first list.
+            example("actions.md", "lua", "bus:actions").replace("bus:actions({", &format!("bus:actions({{ {block}"))
+        } else {
+            format!("bus:actions({{ service = 'orders', {given} {block} }})")
+        };
         save(&scratch, "workload.lua", if block.contains("bus:actions") { &block } else { &list });
         ends(0, &scratch, ONE_CALM_SEED);
     }

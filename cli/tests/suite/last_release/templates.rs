@@ -73,13 +73,7 @@ impl Project {
 fn the_service_in_lua_passes_and_fails_with_its_mistake() {
     let project = Project::of("lua");
     project.passes(3);
-    let mistake = [r#""Taken", "shelf-" .. args.id, false"#, r#""Taken", "shelf-" .. args.id, true"#];
-    // That mistake alone does no harm any more, since the read is guarded.
-    replace(
-        &project.folder.join("services/stock.lua"),
-        "redis:get(\"shelf-\" .. args.id) or",
-        "redis:get_unguarded(\"shelf-\" .. args.id) or",
-    );
+    let mistake = [r#"redis:get("shelf-" .. args.id) or"#, r#"redis:get_unguarded("shelf-" .. args.id) or"#];
     project.fails_with_mistake("services/stock.lua", mistake, "shelves");
 }
 
@@ -99,10 +93,9 @@ fn the_program_passes_and_fails_with_its_mistake() {
 #[test]
 fn the_service_in_python_passes_with_todays_client() {
     let Some(project) = Project::with_client("python") else { return };
-    project.passes(2);
+    project.passes(repeats(1, 2));
     if repeats(false, true) {
         project.ends(0, &project.commands("Simulate it with a test"));
-        replace(&project.folder.join("service.py"), "service.state(shelf)", "service.state_unguarded(shelf)");
         project.fails_with_mistake("service.py", ["MISTAKE = False", "MISTAKE = True"], "shelves");
     }
 }
@@ -114,7 +107,6 @@ fn the_service_in_typescript_passes_with_todays_client() {
     project.ends(0, "dacapo sim --seeds 1");
     if repeats(false, true) {
         project.ends(0, &project.commands("Simulate it with a test"));
-        replace(&project.folder.join("service.ts"), "service.state(shelf)", "service.stateUnguarded(shelf)");
         project.fails_with_mistake("service.ts", ["MISTAKE = false", "MISTAKE = true"], "shelves");
     }
 }

@@ -3,6 +3,7 @@
 import type { IncomingHttpHeaders, ServerResponse } from "node:http";
 
 import type { Event, SchedulingStep, Service } from "dacapo";
+import type { RequestHandler } from "express";
 
 declare global {
   interface Events {
@@ -18,6 +19,8 @@ declare global {
   const step: SchedulingStep<number, Events>;
   const key: string;
 
+  const checkCart: RequestHandler<object, unknown, { items: string[] }>;
+  const submit: (step: SchedulingStep<number, Events>) => object;
   const body: { items: string[] };
   const user: string;
   const idempotencyKey: string;

@@ -10,7 +10,7 @@ STRIPE = os.environ["STRIPE"]
 CREDENTIALS = {"Authorization": f"Bearer {os.environ['STRIPE_KEY']}"}
 
 service = Service("billing", lambda: None)
-service.outside("stripe", STRIPE, headers=CREDENTIALS, key_lifetime=86400, hold_unauthorized=True)
+service.outside("stripe", STRIPE, headers=CREDENTIALS, key_lifetime=86400)
 
 
 def charge(step: Step[None], key: str, form: dict[str, Any], round: int) -> None:

@@ -19,7 +19,7 @@ impl Events for OrderEvent {
 }
 
 fn billing() -> Typed<()> {
-    Typed::new("billing").outside("stripe", Some(Duration::from_secs(86_400))).on(on_order)
+    Typed::new("billing").outside("stripe", Some(Duration::from_hours(24))).on(on_order)
 }
 
 fn charge(step: &mut Step<()>, order: &Id<OrderEvent>, form: &Value, round: u32) -> Result<(), Stop> {
@@ -65,7 +65,7 @@ pub(crate) fn serve_if_asked() {
         return;
     }
     let [bus, stripe, key] = ["DACAPO_BUS", "STRIPE", "STRIPE_KEY"].map(|name| env::var(name).expect("is set"));
-    let stripe = Address::new(&stripe).header("Authorization", format!("Bearer {key}")).hold_unauthorized();
+    let stripe = Address::new(&stripe).header("Authorization", format!("Bearer {key}"));
     let runner = ServiceRunner::new(billing(), &bus).outside("stripe", stripe);
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("starts");
     runtime.block_on(runner.run()).expect("runs");

@@ -17,7 +17,7 @@ interface Events {
 }
 
 const service = new Service<null, Events>("billing", () => null);
-service.outside("stripe", STRIPE, { headers: CREDENTIALS, keyLifetimeMs: 86_400_000, holdUnauthorized: true });
+service.outside("stripe", STRIPE, { headers: CREDENTIALS, keyLifetimeMs: 86_400_000 });
 
 function charge(step: SchedulingStep<null, Events>, key: string, form: Call["form"], round: number) {
   step.call("stripe", key, { path: "/v1/payment_intents", form, answer: "ChargeAnswered", idempotencyKey: key, about: [form, round] });

@@ -1,6 +1,6 @@
 -- For the simulator: the requests that customers send, and what must hold whatever goes wrong.
 
--- The next line makes each campaign strict: it has further faults, and fails for what it has left untested.
+-- The next line makes each campaign strict: it does not pass if it has left something untested.
 -- sim: --strict
 
 -- What customers can do. Each seed draws sequences, races and repeats from this list. With few ids, requests often meet.

@@ -3,7 +3,7 @@
 -- In this directory, `dacapo sim` takes the flags of programs from lines that begin like the next one.
 -- sim: --program "notes=/usr/bin/python3 app.py 8080"
 
--- The next line makes each campaign strict: it has further faults, and fails for what it has left untested.
+-- The next line makes each campaign strict: it does not pass if it has left something untested.
 -- sim: --strict
 
 -- Called once for each seed, which also seeds math.random. A customer sends one request at a time, so that only requests

@@ -7,7 +7,7 @@ from dacapo import Event, Service, Step
 MISTAKE = False
 
 # The state of a shelf is its count, which begins as 0. Keys whose handler has failed, as in an outage, are retried by the bus.
-service = Service("stock", lambda: 0, retry_parked=True)
+service = Service("stock", lambda: 0)
 
 
 @service.fold("Added", "Taken")
@@ -19,8 +19,8 @@ def counted(count: int, event: Event) -> int:
 @service.on("Ordered")
 async def decide(order: Event, step: Step[int]) -> None:
     shelf, wanted = order.data["shelf"], order.data["count"]
-    # What the step reads is guarded: if the shelf changes meanwhile, this function runs again. The service's read is not.
-    count = await (service.state(shelf) if MISTAKE else step.state(shelf))
+    # What the step reads is guarded: if the shelf changes meanwhile, this function runs again.
+    count = await (service.state_unguarded(shelf) if MISTAKE else step.state(shelf))
     if count < wanted:
         step.emit("Declined", order.key, {"left": count})
     else:

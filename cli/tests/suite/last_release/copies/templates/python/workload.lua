@@ -1,9 +1,11 @@
--- In this directory, `dacapo sim` takes its flags from the next line.
--- sim: --with-bus --program "stock:2=.venv/bin/python api.py" --directory stock:.
+-- In this directory, `dacapo sim` takes its flags from the lines that begin with `-- sim:`.
+-- sim: --with-bus --program "stock:2=.venv/bin/python api.py"
+-- Python does not sync its bytecode, so a power cut could damage it.
+-- sim: --variable stock:PYTHONDONTWRITEBYTECODE=1
 
 -- For the simulator: the requests that customers send, and what must hold whatever goes wrong.
 
--- The next line makes each campaign strict: it has further faults, and fails for what it has left untested.
+-- The next line makes each campaign strict: it does not pass if it has left something untested.
 -- sim: --strict
 
 -- What customers can do. Each seed draws sequences, races and repeats from this list.

@@ -15,15 +15,15 @@ export interface Events {
 }
 
 // The state of a shelf is its count, which begins as 0. Keys whose handler has failed, as in an outage, are retried by the bus.
-export const service = new Service<number, Events>("stock", () => 0, { retryParked: true });
+export const service = new Service<number, Events>("stock", () => 0);
 
 service.fold("Added", (count, event) => count + event.data.count);
 service.fold("Taken", (count, event) => count - event.data.count);
 
 service.on("Ordered", async (order, step) => {
   const { shelf, count: wanted } = order.data;
-  // What the step reads is guarded: if the shelf changes meanwhile, this function runs again. The service's read is not.
-  const count = await (MISTAKE ? service.state(shelf) : step.state(shelf));
+  // What the step reads is guarded: if the shelf changes meanwhile, this function runs again.
+  const count = await (MISTAKE ? service.stateUnguarded(shelf) : step.state(shelf));
   if (count < wanted) {
     step.emit("Declined", order.key, { left: count });
   } else {

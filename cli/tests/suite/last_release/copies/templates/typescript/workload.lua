@@ -1,9 +1,9 @@
 -- In this directory, `dacapo sim` takes its flags from the next line.
--- sim: --with-bus --program "stock:2=node dist/api.js" --directory stock:.
+-- sim: --with-bus --program "stock:2=node dist/api.js"
 
 -- For the simulator: the requests that customers send, and what must hold whatever goes wrong.
 
--- The next line makes each campaign strict: it has further faults, and fails for what it has left untested.
+-- The next line makes each campaign strict: it does not pass if it has left something untested.
 -- sim: --strict
 
 -- What customers can do. Each seed draws sequences, races and repeats from this list.

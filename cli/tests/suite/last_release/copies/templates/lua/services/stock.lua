@@ -1,5 +1,5 @@
 -- The service stock keeps a stock: items are added to shelves and taken from them. A count is never below zero.
-bus:register("stock", { retry_parked = true }) -- After an outage, the bus retries parked keys by itself.
+bus:register("stock")
 
 -- Updates the state of a shelf. The same function is listener and rebuild handler, so the state is the same whether it was
 -- updated live or rebuilt from the log.
@@ -38,7 +38,7 @@ bus:add_route("/shelves/{id}/add", POST, function(method, route, args, data)
   if not is_id(args.id) then return HTTP_BAD_REQUEST, { error = "this is no id of a shelf" } end
   local count = count_of(data)
   if not count then return HTTP_BAD_REQUEST, { error = "send a count up to 1000000, such as {\"count\": 1}" } end
-  -- true: accept the event even if the shelf has changed meanwhile; adding is always possible.
+  -- true: the send itself demands nothing of the shelf. Nothing was read, so adding is always possible.
   bus:send("Added", "shelf-" .. args.id, true, nil, { count = count })
   return HTTP_OK, { added = count }
 end)
@@ -47,10 +47,10 @@ bus:add_route("/shelves/{id}/take", POST, function(method, route, args, data)
   if not is_id(args.id) then return HTTP_BAD_REQUEST, { error = "this is no id of a shelf" } end
   local count = count_of(data)
   if not count then return HTTP_BAD_REQUEST, { error = "send a count up to 1000000, such as {\"count\": 1}" } end
+  -- If the shelf changes between this read and the commit, this function runs again.
   local shelf = redis:get("shelf-" .. args.id) or { count = 0 }
   if shelf.count < count then return HTTP_CONFLICT, { error = "there is not enough", count = shelf.count } end
-  -- false: accept the event only if the shelf has not changed since it was read above; else this function runs again.
-  bus:send("Taken", "shelf-" .. args.id, false, nil, { count = count })
+  bus:send("Taken", "shelf-" .. args.id, true, nil, { count = count })
   return HTTP_OK, { taken = count }
 end)
 

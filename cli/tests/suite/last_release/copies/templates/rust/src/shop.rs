@@ -13,7 +13,6 @@ type Shop = (Shelf, Order);
 
 pub fn shop() -> Typed<Shop> {
     Typed::new("shop")
-        .retry_parked()
         .strict()
         .on(on_order)
         .post("/shelves/{id}/add", add)
