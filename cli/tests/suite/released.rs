@@ -3,6 +3,7 @@
 //! The files below `released/` were made by the released binaries (`released/make`), and are never made again.
 //! docs/FORMATS.md tells when something is to be added.
 
+mod annexes;
 mod declared;
 mod keys;
 mod patched;
@@ -40,6 +41,9 @@ const RELEASED: [&str; 6] = ["dd4c435", "0e327dde", "9983553f", "62377ee3", "241
 /// and [`patched`] that of 0.8.0.
 const SINCE_0_5: &[&str] = &["38c33229"];
 
+/// The commit of 0.9.0, whose files [`annexes`] opens.
+const WITH_ANNEXES: &str = "088014dc";
+
 /// The releases for a test that runs programs: the oldest of these, and with `DACAPO_THOROUGH` all.
 #[cfg(target_os = "linux")]
 fn sample<'a>(releases: &'a [&'a str]) -> &'a [&'a str] {
@@ -61,7 +65,8 @@ fn json(release: &str, name: &str) -> serde_json::Value {
 
 /// Puts the bug of a campaign into `bugs/`, under the name that it had. Returns its id.
 fn put_bug(campaign: &str, property: &str, directory: &Path) -> String {
-    let id = json(campaign, "run/run.json")["name"].as_str().expect("is named after its bug").to_owned();
+    let manifest = json(campaign, "run/run.json");
+    let id = manifest["name"].as_str().expect("is named after its bug").replace(", original plan", "");
     fs::create_dir_all(directory.join("bugs")).expect("can be made");
     put(campaign, "bug.json", &directory.join(format!("bugs/{property}-{id}.json")));
     let listed = run(directory, &["bugs", "list", "--bugs", "bugs"]);

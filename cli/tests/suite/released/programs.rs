@@ -4,7 +4,7 @@
 
 use std::fs;
 
-use super::{RELEASED, SINCE_0_5, flags_when_fixed, open_run, put, put_bug, put_text, sample};
+use super::{RELEASED, SINCE_0_5, WITH_ANNEXES, flags_when_fixed, open_run, put, put_bug, put_text, sample};
 use crate::support::{
     code,
     programs::{compiled, scratch},
@@ -61,7 +61,7 @@ fn failures_of_a_prepared_program_keep_their_verdicts() {
 #[test]
 fn a_script_beside_a_program_and_the_bus_fails_as_it_did() {
     let property = "no_shelf_holds_more_than_12";
-    for release in &RELEASED[2..] {
+    for release in RELEASED[2..].iter().chain(&[WITH_ANNEXES]) {
         let campaign = format!("{release}/with-bus");
         let scratch = scratch("released-with-bus");
         let directory = scratch.path();
