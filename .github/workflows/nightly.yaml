@@ -22,8 +22,6 @@ jobs:
         with: { node-version: 26 }
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - run: .ci/install target/python
-      - if: matrix.part == 'mac'
-        uses: mamba-org/setup-micromamba@v2
       # Each night gives the bus and its store other seeds.
       - run: tools/nightly "$((GITHUB_RUN_NUMBER * 20000))" ${{ matrix.part }}
       - if: failure()

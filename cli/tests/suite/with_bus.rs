@@ -2,7 +2,7 @@
 
 #![cfg(target_os = "linux")]
 
-use std::time::Duration;
+use std::{collections::BTreeSet, time::Duration};
 
 use dacapo_programs::{Operation, Simulation, executable, promise, seeds};
 use serde_json::json;
@@ -73,6 +73,48 @@ fn seeds_begin_from_a_snapshot_and_are_the_same_runs_as_from_cold() {
         |text: &str| text.split("fingerprint").nth(1).unwrap().split_whitespace().next().map(str::to_owned);
     assert_eq!(fingerprint(&warm.1), fingerprint(&cold));
     assert!(!cold.contains("ready programs"), "{cold}");
+}
+
+/// It prints what each incarnation has seen while it was imported.
+const IMPORTER: &str = r#"
+import json, logging, os, random, time, dacapo, fastapi
+from dacapo.fastapi import attach, serve
+seen = {"draw": random.random(), "has_note": "note" in os.listdir(), "now": time.time(), "began": logging._startTime}
+print("seen", json.dumps(list(seen.values())), flush=True)
+service, app = dacapo.Service("answers", lambda: 0), fastapi.FastAPI()
+attach(app, service)
+service.on("Asked")(lambda event, step: None)
+@app.get("/")
+async def note():
+    if "NOTES" in os.environ:
+        open("note", "w").close()
+serve(app, host="0.0.0.0", log_level="warning")"#;
+
+#[test]
+fn a_restart_with_a_head_start_sees_its_own_time_randomness_and_disk() {
+    let (Some(_), trial) = (python_with(&["fastapi", "uvicorn"]), Trial::of("bus-head-starts")) else { return };
+    trial.write("answers.py", IMPORTER);
+    trial.write("w.lua", r#"bus:actions({ service = "answers", "GET /" })"#);
+    let command = |verb: &[&str], flags: &[&str]| {
+        let own = words(&[&["--faults", "crash-loop"], flags].concat()).expect("has Python");
+        let own = own.iter().map(String::as_str).skip(1).filter(|word| *word != "--no-shrink");
+        printed(&trial, &verb.iter().copied().chain(own).collect::<Vec<_>>())
+    };
+    let incarnations = |flags: &[&str]| -> Vec<(f64, bool, f64, f64)> {
+        let (_, trace) = command(&["replay", "5", "--trace"], flags);
+        trace.lines().filter_map(|line| serde_json::from_str(line.split_once(" seen ")?.1).ok()).collect()
+    };
+
+    let seen = incarnations(&[]);
+    let is_early = |(.., now, began): &(f64, bool, f64, f64)| now - began > 0.5;
+    assert_eq!(seen[..4].iter().map(is_early).collect::<Vec<_>>(), [false, true, true, false], "{seen:?}");
+    assert!(seen.is_sorted_by(|earlier, later| earlier.2 + 0.1 < later.2), "{seen:?}");
+    assert_eq!(seen.iter().map(|it| it.0.to_bits()).collect::<BTreeSet<_>>().len(), seen.len(), "{seen:?}");
+
+    let seen = incarnations(&["--variable", "answers:NOTES=1"]);
+    assert!(seen[1].1 && !seen.iter().any(is_early), "{seen:?}");
+
+    assert_prints(&command(&["sim", "--seed", "5", "--seeds", "1"], &[]), 0, &["1 repeated from cold, and equal"]);
 }
 
 #[test]

@@ -113,7 +113,9 @@ unsafe fn is_local(number: usize, [a, b, c, _, fifth, _]: Arguments) -> bool {
 
 /// Whether an `open` only reads a file that does not change by itself, as most in `/proc` do.
 fn reads_lasting_file(path: &[u8], flags: i32) -> bool {
+    // The loader opens this library by its descriptor.
     let is_lasting = !path.starts_with(b"/proc")
+        || path.starts_with(b"/proc/self/fd/")
         || matches!(path, b"/proc/self/maps" | b"/proc/self/cgroup" | b"/proc/sys/vm/overcommit_memory");
     is_lasting && flags & (abi::O_WRONLY | abi::O_RDWR | abi::O_CREAT | abi::O_TRUNC) == 0
 }
