@@ -297,7 +297,9 @@ impl ServiceOverview {
             return Some(format!("Of the keys that {keys}: {}.", hold_advice(hold, self.name.as_str())));
         }
         let is_probed = self.keys_parked > 0 && self.retries_parked;
-        is_probed.then(|| "The bus retries by itself the keys that failures have parked.".to_owned())
+        let why = format!("dacapo why --service {} --key KEY", self.name);
+        is_probed
+            .then(|| format!("The bus retries most parked keys by itself; `{why}` says whether it retries that one."))
     }
 
     fn new(mut facts: ServiceFacts, backlog: Backlog, sightings: &Sightings) -> Self {

@@ -54,7 +54,9 @@ pub fn explain_call(mut why: Why, facts: &LaneFacts, ground: &Ground, call: &Ope
                  No other lane is held up by it.",
                 format_ms(left_ms)
             );
-            let help = "See why the other system fails; the call goes on by itself once it does not.".to_owned();
+            let help =
+                "Mend that in the other system, or in your service's settings for it; the call then goes on by itself."
+                    .to_owned();
             why = build_why(facts, ground, (Cause::BackingOff, sentence, help));
         }
         (Some(status), None) => why.why = format!("{} The last attempt of that call ended with {status}.", why.why),

@@ -125,15 +125,16 @@ pub(in crate::sqlite) fn check_has_values(store: &Connection, path: &Path) -> Re
 
 /// Refuses to copy a backup without the file that has its recorded requests: they would be lost without a word.
 pub(in crate::sqlite) fn check_has_requests(store: &Connection, path: &Path) -> Result<(), StoreError> {
-    let (shown, values) = (path.display(), values_beside(path));
-    if !lacks_values(store)? || values.exists() {
-        return Ok(());
-    }
-    Err(StoreError::NotAStore(format!(
-        "{shown} is a backup, whose recorded requests are in {}, which is missing; put it there, or let them expire with \
-         `dacapo restore {shown} --db FILE`",
-        values.display()
-    )))
+    let values = values_beside(path);
+    if lacks_values(store)? && !values.exists() { Err(requests_missing(path, &values)) } else { Ok(()) }
+}
+
+fn requests_missing(backup: &Path, values: &Path) -> StoreError {
+    let (backup, values) = (backup.display(), values.display());
+    StoreError::NotAStore(format!(
+        "{backup} is a backup, whose recorded requests are in {values}, which is missing; put it there, or let them expire with \
+         `dacapo restore {backup} --db FILE --without-personal`"
+    ))
 }
 
 /// Puts the values back into the copy of a backup, if they were moved out, or deletes them all.
@@ -151,9 +152,8 @@ pub(in crate::sqlite) fn move_values_in(
         return Ok(());
     }
     let path = files::resolve(&how.values.clone().unwrap_or_else(|| values_beside(backup)));
-    if how.values.is_none() && !path.exists() && !has_had_declared_values(copy)? {
-        tracing::warn!("{} is missing, so the backup's recorded requests count as expired", path.display());
-        return mark_as_store(copy).map_err(error::map);
+    if !path.exists() && !has_had_declared_values(copy)? {
+        return Err(requests_missing(backup, &path));
     }
     let refusal = |why: &str| {
         StoreError::NotAStore(format!(

@@ -116,7 +116,8 @@ fn contents_are_shown_on_request_and_expire_in_the_store_its_follower_and_new_ba
     assert_eq!(visit(&wallet(&restored, &process::bus(&restored)))[3].1["access_token"], "Wisteria");
     fs::remove_file(restored.join("monday.db.personal")).expect("is there");
     assert!(ends(2, &restored, "fork monday.db next.db --keep-tokens").contains("which is missing"));
-    ends(0, &restored, "restore monday.db --db bus.db");
+    assert!(ends(2, &restored, "restore monday.db --db bus.db").contains("which is missing"));
+    ends(0, &restored, "restore monday.db --db bus.db --without-personal");
     assert_repeats_get_409(&restored, &process::bus(&restored));
 }
 
