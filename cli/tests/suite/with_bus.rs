@@ -79,8 +79,8 @@ fn seeds_begin_from_a_snapshot_and_are_the_same_runs_as_from_cold() {
 const IMPORTER: &str = r#"
 import json, logging, os, random, time, dacapo, fastapi
 from dacapo.fastapi import attach, serve
-seen = {"draw": random.random(), "has_note": "note" in os.listdir(), "now": time.time(), "began": logging._startTime}
-print("seen", json.dumps(list(seen.values())), flush=True)
+draw, has_note, now = random.random(), "note" in os.listdir(), time.time()
+print("seen", json.dumps([draw, has_note, now, logging.makeLogRecord({}).relativeCreated]), flush=True)
 service, app = dacapo.Service("answers", lambda: 0), fastapi.FastAPI()
 attach(app, service)
 service.on("Asked")(lambda event, step: None)
@@ -106,7 +106,7 @@ fn a_restart_with_a_head_start_sees_its_own_time_randomness_and_disk() {
     };
 
     let seen = incarnations(&[]);
-    let is_early = |(.., now, began): &(f64, bool, f64, f64)| now - began > 0.5;
+    let is_early = |(.., since_logging_ms): &(f64, bool, f64, f64)| *since_logging_ms > 500.0;
     assert_eq!(seen[..4].iter().map(is_early).collect::<Vec<_>>(), [false, true, true, false], "{seen:?}");
     assert!(seen.is_sorted_by(|earlier, later| earlier.2 + 0.1 < later.2), "{seen:?}");
     assert_eq!(seen.iter().map(|it| it.0.to_bits()).collect::<BTreeSet<_>>().len(), seen.len(), "{seen:?}");

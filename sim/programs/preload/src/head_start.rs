@@ -3,6 +3,8 @@
 //!
 //! A head start ends before the first call that is not known to be local. The process then waits for the supervisor.
 
+use core::slice;
+
 use crate::{
     abi::{self, nr},
     files::{self, open},
@@ -70,9 +72,9 @@ pub(crate) fn before_reading(me: usize, clock: i32) {
 /// Called before a call that the library simulates.
 ///
 /// # Safety
-/// The path of an `open` among the `arguments` is null or a C string.
+/// The path of an `open` among the `arguments` is null or a C string, and the address of a `connect` has its stated length.
 pub(crate) unsafe fn before_call(me: usize, number: usize, arguments: Arguments) {
-    // SAFETY: the caller guarantees the path.
+    // SAFETY: the caller guarantees the path and the address.
     if life().head_start.is_on.get() && !unsafe { is_local(number, arguments) } {
         end(me);
     }
@@ -88,6 +90,7 @@ fn end(me: usize) {
 /// # Safety
 /// As for [`before_call`].
 unsafe fn is_local(number: usize, [a, b, c, _, fifth, _]: Arguments) -> bool {
+    const NAME_CACHE: &[u8] = b"/var/run/nscd/socket\0";
     const F_GETFD: i32 = 1;
     const F_SETFD: i32 = 2;
     // Faults of the disk may hit a read of the host's own files.
@@ -99,6 +102,12 @@ unsafe fn is_local(number: usize, [a, b, c, _, fifth, _]: Arguments) -> bool {
         nr::OPENAT => reads_lasting_file(path(b), c as i32),
         nr::READ | nr::PREAD64 => is_real(a),
         nr::MMAP => is_real(fifth),
+        // Without flags, it only asks whether memory is mapped.
+        nr::MSYNC => c == 0,
+        // Before glibc reads `/etc/passwd`, it looks for a cache of names, which no host has.
+        nr::SOCKET => a as i32 == abi::AF_UNIX,
+        // SAFETY: the caller guarantees the address, whose name follows two bytes of family.
+        nr::CONNECT => c > 2 && unsafe { slice::from_raw_parts((b + 2) as *const u8, c - 2) }.starts_with(NAME_CACHE),
         nr::FCNTL => matches!(b as i32, F_GETFD | F_SETFD | abi::F_GETFL),
         nr::STAT | nr::LSTAT | nr::FSTAT | nr::NEWFSTATAT | nr::STATX | nr::READLINK | nr::READLINKAT => true,
         nr::ACCESS | nr::FACCESSAT | nr::FACCESSAT2 | nr::GETCWD | nr::GETDENTS64 | nr::IOCTL | nr::CLOSE => true,
