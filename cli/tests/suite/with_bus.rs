@@ -79,8 +79,10 @@ fn seeds_begin_from_a_snapshot_and_are_the_same_runs_as_from_cold() {
 const IMPORTER: &str = r#"
 import json, logging, os, random, time, dacapo, fastapi
 from dacapo.fastapi import attach, serve
-draw, has_note, now = random.random(), "note" in os.listdir(), time.time()
-print("seen", json.dumps([draw, has_note, now, logging.makeLogRecord({}).relativeCreated]), flush=True)
+draw, has_note, now, up = round(random.random(), 6), "note" in os.listdir(), time.time(), time.monotonic()
+since_logging = logging.makeLogRecord({}).relativeCreated
+boot = open("/proc/sys/kernel/random/boot_id").read(8)
+print("seen", json.dumps([draw, has_note, round(now, 3), round(now - up, 2), boot, round(since_logging)]), flush=True)
 service, app = dacapo.Service("answers", lambda: 0), fastapi.FastAPI()
 attach(app, service)
 service.on("Asked")(lambda event, step: None)
@@ -89,6 +91,16 @@ async def note():
     if "NOTES" in os.environ:
         open("note", "w").close()
 serve(app, host="0.0.0.0", log_level="warning")"#;
+
+#[derive(Debug, serde::Deserialize)]
+struct Incarnation {
+    draw: f64,
+    has_note: bool,
+    now: f64,
+    booted_at: f64,
+    boot_id: String,
+    since_logging_ms: u64,
+}
 
 #[test]
 fn a_restart_with_a_head_start_sees_its_own_time_randomness_and_disk() {
@@ -100,19 +112,22 @@ fn a_restart_with_a_head_start_sees_its_own_time_randomness_and_disk() {
         let own = own.iter().map(String::as_str).skip(1).filter(|word| *word != "--no-shrink");
         printed(&trial, &verb.iter().copied().chain(own).collect::<Vec<_>>())
     };
-    let incarnations = |flags: &[&str]| -> Vec<(f64, bool, f64, f64)> {
+    let incarnations = |flags: &[&str]| -> Vec<Incarnation> {
         let (_, trace) = command(&["replay", "5", "--trace"], flags);
         trace.lines().filter_map(|line| serde_json::from_str(line.split_once(" seen ")?.1).ok()).collect()
     };
 
     let seen = incarnations(&[]);
-    let is_early = |(.., since_logging_ms): &(f64, bool, f64, f64)| *since_logging_ms > 500.0;
+    let is_early = |it: &Incarnation| it.since_logging_ms > 500;
     assert_eq!(seen[..4].iter().map(is_early).collect::<Vec<_>>(), [false, true, true, false], "{seen:?}");
-    assert!(seen.is_sorted_by(|earlier, later| earlier.2 + 0.1 < later.2), "{seen:?}");
-    assert_eq!(seen.iter().map(|it| it.0.to_bits()).collect::<BTreeSet<_>>().len(), seen.len(), "{seen:?}");
+    assert!(seen.is_sorted_by(|earlier, later| earlier.now + 0.1 < later.now), "{seen:?}");
+    let is_one_clock =
+        |[a, b]: &[Incarnation; 2]| (a.boot_id == b.boot_id) == ((a.booted_at - b.booted_at).abs() < 0.05);
+    assert!(seen.array_windows().all(is_one_clock), "{seen:?}");
+    assert_eq!(seen.iter().map(|it| it.draw.to_bits()).collect::<BTreeSet<_>>().len(), seen.len(), "{seen:?}");
 
     let seen = incarnations(&["--variable", "answers:NOTES=1"]);
-    assert!(seen[1].1 && !seen.iter().any(is_early), "{seen:?}");
+    assert!(seen[1].has_note && !seen.iter().any(is_early), "{seen:?}");
 
     assert_prints(&command(&["sim", "--seed", "5", "--seeds", "1"], &[]), 0, &["1 repeated from cold, and equal"]);
 }

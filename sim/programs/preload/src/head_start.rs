@@ -1,7 +1,7 @@
 //! The *head start* of a restarting Python program: all that it does before it could learn when it runs, or do anything that
 //! others could see. That is mostly importing. It is the same in many runs, so a snapshot can hold it.
 //!
-//! A head start ends before the first call that is not known to be local. The process then waits for the supervisor.
+//! A head start ends before the first simulated call that is not known to be local. The process then waits for the supervisor.
 
 use core::slice;
 
@@ -13,6 +13,17 @@ use crate::{
     threads,
     turn_cell::TurnCell,
 };
+
+/// The calls that are local with any arguments, since a head start has only the descriptors of local calls.
+const ALWAYS_LOCAL: &[&[usize]] = &[
+    &[nr::STAT, nr::LSTAT, nr::FSTAT, nr::NEWFSTATAT, nr::STATX, nr::READLINK, nr::READLINKAT],
+    &[nr::ACCESS, nr::FACCESSAT, nr::FACCESSAT2, nr::GETCWD, nr::GETDENTS64, nr::IOCTL, nr::CLOSE],
+    &[nr::GETPID, nr::GETTID, nr::GETUID, nr::GETEUID, nr::GETGID, nr::GETEGID, nr::GETRANDOM],
+    &[nr::UNAME, nr::SYSINFO, nr::PRLIMIT64, nr::SCHED_GETAFFINITY, nr::SET_TID_ADDRESS, nr::RSEQ],
+    &[nr::RT_SIGACTION, nr::RT_SIGPROCMASK, nr::SIGALTSTACK],
+    // `before_reading` decides about these.
+    &[nr::CLOCK_GETTIME, nr::GETTIMEOFDAY, nr::TIME],
+];
 
 /// This module's part of the state that a host's processes share.
 #[repr(C)]
@@ -47,9 +58,10 @@ pub(crate) fn on_open(path: &[u8]) {
     if path.ends_with(b"/pyvenv.cfg") {
         expects_reading.set(modules.get() == 0);
     } else if path.ends_with(b".pyc") {
-        let is_first = modules.change(|count| count.saturating_add(1)) == 0;
-        if is_first || is_standard_logging(path) {
-            expects_reading.set(!is_first);
+        if modules.change(|count| count.saturating_add(1)) == 0 {
+            expects_reading.set(false);
+        } else if is_standard_logging(path) {
+            expects_reading.set(true);
         }
     }
 }
@@ -109,14 +121,9 @@ unsafe fn is_local(number: usize, [a, b, c, _, fifth, _]: Arguments) -> bool {
         // SAFETY: the caller guarantees the address, whose name follows two bytes of family.
         nr::CONNECT => c > 2 && unsafe { slice::from_raw_parts((b + 2) as *const u8, c - 2) }.starts_with(NAME_CACHE),
         nr::FCNTL => matches!(b as i32, F_GETFD | F_SETFD | abi::F_GETFL),
-        nr::STAT | nr::LSTAT | nr::FSTAT | nr::NEWFSTATAT | nr::STATX | nr::READLINK | nr::READLINKAT => true,
-        nr::ACCESS | nr::FACCESSAT | nr::FACCESSAT2 | nr::GETCWD | nr::GETDENTS64 | nr::IOCTL | nr::CLOSE => true,
-        nr::GETPID | nr::GETTID | nr::GETUID | nr::GETEUID | nr::GETGID | nr::GETEGID | nr::GETRANDOM => true,
-        nr::UNAME | nr::SYSINFO | nr::PRLIMIT64 | nr::SCHED_GETAFFINITY | nr::SET_TID_ADDRESS | nr::RSEQ => true,
-        nr::RT_SIGACTION | nr::RT_SIGPROCMASK | nr::SIGALTSTACK | nr::FUTEX => true,
-        // `before_reading` decides about these.
-        nr::CLOCK_GETTIME | nr::GETTIMEOFDAY | nr::TIME => true,
-        _ => false,
+        // A wait must take the run's time.
+        nr::FUTEX => b as i32 & !abi::FUTEX_PRIVATE_FLAG == abi::FUTEX_WAKE,
+        _ => ALWAYS_LOCAL.iter().any(|calls| calls.contains(&number)),
     }
 }
 

@@ -40,7 +40,7 @@ pub struct Rules {
     /// Determines the variations and the order of names in a folder. All incarnations of a machine have the same seed, so a
     /// variation stays when a crash is taken out of a plan.
     pub seed: u64,
-    /// How often the machine has lost its power.
+    /// How often the machine has been booted again.
     pub reboots: u64,
     /// By how much the last reboot has set the monotonic clock back.
     pub uptime_lost_ns: i64,

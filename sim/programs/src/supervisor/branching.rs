@@ -67,7 +67,7 @@ impl<'a> Run<'a> {
             self.plan_head_starts()?;
         }
         if let Some(freeze) = self.request.freeze.filter(|freeze| freeze.point == point) {
-            self.make_head_starts()?;
+            self.make_head_starts(freeze.bytes_max)?;
             let whole = self.freeze_run(freeze)?;
             self.branching.is_branch = true;
             self.branching.follow(Box::leak(Box::new(whole.with_allowed_exits())));

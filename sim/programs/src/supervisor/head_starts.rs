@@ -1,24 +1,31 @@
 //! Spares Python programs the imports of their first restarts. Such a restart begins with a *head start*: it runs on a clock of its
 //! own, up to its first call that could depend on the run or affect it. Only then does it join the run.
 //!
+//! Its monotonic clock must go on without a jump, so the restart counts as a reboot of the machine.
+//!
 //! A head start depends only on the shared start, as long as no program has changed the machine's disk. A cold run makes it when
 //! the host restarts. A snapshot holds it ready, for all its seeds. Both are the same run.
 
 use std::{collections::VecDeque, io, sync::atomic::Ordering::Relaxed};
 
 use dacapo_harness::runs::engine::faults::ClocksOff;
-use dacapo_preload::linux::Rules;
+use dacapo_preload::{linux::Rules, shared_page::ORIGIN_NS};
 
 use super::{
     Run, host,
+    linux::BOOT_NS,
     process::{Code, Executable, Process, Turn},
+    snapshot,
 };
 
 /// A program gets head starts if it has imported so many modules, which takes Python about a third of a second.
 const MODULES_MIN: u32 = 300;
 
 /// So many restarts of a host have a head start. Each is a further process in the snapshot.
-const RESTARTS: u32 = 2;
+const RESTARTS: usize = 2;
+
+/// Head starts get one in so many of the bytes that are left for snapshots, so that other workers can still make theirs.
+const MEMORY_SHARE: u64 = 4;
 
 /// All that a restart does its head start with.
 pub(super) struct HeadStart {
@@ -32,7 +39,8 @@ pub(super) struct HeadStart {
 }
 
 impl Run<'_> {
-    /// Decides at the end of a shared start which restarts get a head start.
+    /// Decides at the end of a shared start which restarts get a head start. Such a run has no clients and no update, so all
+    /// incarnations of a host run the same command.
     pub(super) fn plan_head_starts(&mut self) -> io::Result<()> {
         for n in 0..self.specs.len() {
             if !self.is_worth_head_starts(n)? {
@@ -40,10 +48,12 @@ impl Run<'_> {
             }
             let spec = self.program_to_start(n)?;
             let Code::Program(program) = host::build_code(&spec.code, &spec.variables) else { continue };
-            let head_start = |restart: u32| HeadStart {
+            let mut rules = self.rules(n);
+            rules.uptime_lost_ns = ORIGIN_NS as i64 - BOOT_NS;
+            let head_start = |restart: usize| HeadStart {
                 program: program.clone(),
-                rules: self.rules(n),
-                seed: self.chance.number("head start", &(self.names[n].as_str(), restart)),
+                rules,
+                seed: self.chance.number("head start", &(self.names[n].as_str(), restart as u32)),
                 limit_ns: self.now_ns,
                 process: None,
             };
@@ -55,28 +65,40 @@ impl Run<'_> {
     fn is_worth_head_starts(&mut self, n: usize) -> io::Result<bool> {
         let (spec, process) = (&self.specs[n], self.hosts[n].process.as_ref());
         Ok(process.is_some_and(|it| it.page.life().python_modules() >= MODULES_MIN)
+            && self.specs.iter().filter(|other| other.shares_power(spec)).count() == 1
             && self.machines.is_plain(&spec.name)
             && !self.machines.disk(&spec.machine)?.has_changed()?)
     }
 
-    /// Makes the processes of all head starts, for a snapshot.
-    pub(super) fn make_head_starts(&mut self) -> io::Result<()> {
-        for n in 0..self.specs.len() {
-            for restart in 0..self.hosts[n].head_starts.len() {
-                let process = self.run_head_start(n, &self.hosts[n].head_starts[restart])?;
-                self.hosts[n].head_starts[restart].process = Some(process);
+    /// Makes the processes of head starts for a snapshot that may take `bytes_max`, those of the first restarts first.
+    pub(super) fn make_head_starts(&mut self, bytes_max: u64) -> io::Result<()> {
+        let mut room = bytes_max / MEMORY_SHARE;
+        for restart in 0..RESTARTS {
+            for n in 0..self.specs.len() {
+                let host = &self.hosts[n];
+                let Some((head_start, running)) = host.head_starts.get(restart).zip(host.process.as_ref()) else {
+                    continue;
+                };
+                let bytes = running.page.life().processes().map(snapshot::private_bytes).sum::<io::Result<u64>>()?;
+                if let Some(left) = room.checked_sub(bytes) {
+                    let process = self.run_head_start(n, head_start)?;
+                    (room, self.hosts[n].head_starts[restart].process) = (left, Some(process));
+                }
             }
         }
         Ok(())
     }
 
-    /// Returns the process for the next incarnation of host `n`, at the end of its head start, if it has one.
+    /// If the next incarnation of host `n` has a head start, reboots its machine, and returns the process at the end of it.
     pub(super) fn take_head_start(&mut self, n: usize) -> io::Result<Option<Process>> {
         let Some(mut head_start) = self.hosts[n].head_starts.pop_front() else { return Ok(None) };
-        if self.machines.disk(&self.specs[n].machine)?.has_changed()? {
+        let machine = &self.specs[n].machine;
+        if self.machines.disk(machine)?.has_changed()? {
             return Ok(None);
         }
-        head_start.process.take().map_or_else(|| self.run_head_start(n, &head_start), Ok).map(Some)
+        let process = head_start.process.take().map_or_else(|| self.run_head_start(n, &head_start), Ok)?;
+        self.reboot(machine, BOOT_NS + process.page.now_ns.load(Relaxed) as i64);
+        Ok(Some(process))
     }
 
     fn run_head_start(&self, n: usize, head_start: &HeadStart) -> io::Result<Process> {

@@ -108,8 +108,8 @@ impl Host {
         }
     }
 
-    /// Makes a process its new incarnation, which gets its first turn at `wakes_ns`.
-    pub(super) fn start(&mut self, process: Process, wakes_ns: u64) {
+    /// Makes a process its new incarnation.
+    pub(super) fn start(&mut self, process: Process, now_ns: u64) {
         self.incarnation += 1;
         self.failures = FailureScanner::default();
         self.stop_requested_ns = None;
@@ -118,7 +118,7 @@ impl Host {
         self.reported_calls = (0, 0);
         self.has_left_orphans = false;
         self.health_check = None;
-        (self.process, self.wakes_ns) = (Some(process), wakes_ns);
+        (self.process, self.wakes_ns) = (Some(process), now_ns);
     }
 
     /// Runs the process for one turn, and returns how the turn ended. `None` if the host has no process.

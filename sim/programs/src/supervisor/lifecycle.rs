@@ -11,7 +11,9 @@ use dacapo_harness::{
 use dacapo_preload::observed::steps::ReportedCalls;
 
 use super::{
-    Run, US_NS, host, machines, preparation,
+    Run, US_NS, host,
+    linux::BOOT_NS,
+    machines, preparation,
     process::{Code, Process, Shared},
 };
 use crate::{
@@ -152,7 +154,7 @@ impl Run<'_> {
         let cut = self.faults.disk(&name).cut;
         let is_noisy =
             self.faults.active().any(|(it, _)| it.family == Family::SectorNoise && it.what.takes_down(&name));
-        self.reboot(machine);
+        self.reboot(machine, BOOT_NS);
         let mut disk = self.machines.disk(machine)?;
         disk.keep_sectors_whole(self.details.whole_sectors && !is_noisy);
         let mut neighbours = self.specs.iter().filter(|other| other.machine == *machine);
@@ -209,7 +211,7 @@ impl Run<'_> {
         self.record(&name, What::Started { incarnation })
     }
 
-    /// Starts `code` as the process of host `n`, and fills its shared page. The customers' process has no `spec`.
+    /// Starts `code` as the process of host `n`, unless its head start runs that already, and fills its shared page. The customers' process has no `spec`.
     pub(super) fn launch(&mut self, n: usize, code: Code) -> io::Result<()> {
         let (name, spec) = (self.names[n].clone(), self.specs.get(n));
         let incarnation = self.hosts[n].incarnation + 1;
@@ -220,30 +222,23 @@ impl Run<'_> {
         }
         self.machines.renew(spec.map_or("customers", |host| &host.machine), &name, incarnation)?;
         let head_start = self.take_head_start(n)?;
-        let mut rules = self.rules(n);
-        let mut wakes_ns = self.now_ns;
-        if let Some(process) = &head_start {
-            // The head start counts as the beginning of this start, and its monotonic clock goes on without a jump.
-            wakes_ns += process.page.now_ns.load(Relaxed);
-            rules.uptime_lost_ns = self.now_ns as i64 + clocks.monotonic_us * US_NS as i64;
-        }
+        let rules = self.rules(n);
         let join_run = |page: &Shared| {
             page.seed.store(self.chance.number("life", &(name.as_str(), incarnation)), Relaxed);
             page.life().follows(rules, self.details.linux.as_ref().map_or(&[][..], |linux| &linux.only));
-            if let Some(attendance) = self.request.attendance.as_ref().filter(|_| spec.is_some()) {
-                page.life().attend(attendance.console);
-            }
             host::set_clocks(page, self.epoch_us(), self.now_ns / US_NS * US_NS, clocks);
             host::write_names(page, &host::known_names(self.specs, &self.names, n));
         };
-        let process = match head_start.inspect(|process| join_run(&process.page)) {
-            Some(process) => process,
-            None => Process::start(code, |page| {
+        let process = if let Some(process) = head_start {
+            join_run(&process.page);
+            process
+        } else {
+            Process::start(code, |page| {
                 join_run(page);
                 self.describe_machine(n, page)
-            })?,
+            })?
         };
-        self.hosts[n].start(process, wakes_ns);
+        self.hosts[n].start(process, self.now_ns);
         self.set_container(n);
         if let Some(process) = &self.hosts[n].process
             && self.request.audit == Audit::Detail
@@ -272,6 +267,7 @@ impl Run<'_> {
         page.address.store(host::own_address(self.specs, n), Relaxed);
         page.life().set_exceptions(&system.not_as_root.join("/"), &system.scratch_files.join("/"));
         if let Some(spec) = spec {
+            self.request.attendance.as_ref().inspect(|attendance| page.life().attend(attendance.console));
             host::write_directory(page, spec);
             page.life().set_groups(&spec.groups);
             if spec.is_test {

@@ -16,8 +16,8 @@ use dacapo_preload::{
 use super::{Run, SECOND_NS, US_NS};
 use crate::swarm::POINTS;
 
-/// The least that the monotonic clock shows when a machine starts its programs after a power cut.
-const BOOT_NS: i64 = 5 * SECOND_NS as i64;
+/// The least that the monotonic clock shows when a machine starts its programs after a reboot.
+pub(super) const BOOT_NS: i64 = 5 * SECOND_NS as i64;
 
 /// The reboots of a host's machine.
 #[derive(Debug, Clone, Copy, Default)]
@@ -57,13 +57,13 @@ impl Run<'_> {
         rules
     }
 
-    /// Records that a machine has lost power, which resets its monotonic clock.
-    pub(super) fn reboot(&mut self, machine: &str) {
+    /// Gives a machine a new boot id, and sets its monotonic clock back to `uptime_ns`.
+    pub(super) fn reboot(&mut self, machine: &str, uptime_ns: i64) {
         let now_us = self.plan_us();
         for (host, _) in self.hosts.iter_mut().zip(self.specs).filter(|(_, spec)| spec.machine == machine) {
             let ahead_ns = self.faults.clocks(&host.name, now_us).monotonic_us * US_NS as i64;
             let shown_ns = (ORIGIN_NS + self.now_ns) as i64 + ahead_ns;
-            host.reboots = Reboots { count: host.reboots.count + 1, uptime_lost_ns: shown_ns - BOOT_NS };
+            host.reboots = Reboots { count: host.reboots.count + 1, uptime_lost_ns: shown_ns - uptime_ns };
         }
     }
 

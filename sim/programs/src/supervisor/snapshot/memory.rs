@@ -238,7 +238,7 @@ impl Mapping {
 }
 
 /// Returns a process's share of the memory that belongs to no file.
-fn private_bytes(pid: u32) -> io::Result<u64> {
+pub(in crate::supervisor) fn private_bytes(pid: u32) -> io::Result<u64> {
     let sums = fs::read_to_string(format!("/proc/{pid}/smaps_rollup"))?;
     Ok(number_after(&sums, "Pss_Anon:", 10).or_else(|_| number_after(&sums, "Anonymous:", 10))? * 1_024)
 }

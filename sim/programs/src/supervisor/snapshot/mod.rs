@@ -41,7 +41,7 @@ use dacapo_preload::orders::Order;
 use rustix::process::WaitOptions;
 
 use self::{descriptors::Descriptors, memory::Memory, remote::Remote, store::Store, tree::Tree};
-pub(super) use self::{keeper::reap_through_keeper, system::exit};
+pub(super) use self::{keeper::reap_through_keeper, memory::private_bytes, system::exit};
 use super::process::{self, Process};
 
 /// A frozen run. Dropping it in the keeper ends the frozen processes.
