@@ -104,17 +104,17 @@ struct Incarnation {
 
 #[test]
 fn a_restart_with_a_head_start_sees_its_own_time_randomness_and_disk() {
-    let (Some(_), trial) = (python_with(&["fastapi", "uvicorn"]), Trial::of("bus-head-starts")) else { return };
+    let Some(python) = python_with(&["dacapo", "fastapi", "uvicorn"]) else { return };
+    let (trial, program) = (Trial::of("bus-head-starts"), format!("answers={python} -B -m answers"));
     trial.write("answers.py", IMPORTER);
     trial.write("w.lua", r#"bus:actions({ service = "answers", "GET /" })"#);
-    let command = |verb: &[&str], flags: &[&str]| {
-        let own = words(&[&["--faults", "crash-loop"], flags].concat()).expect("has Python");
-        let own = own.iter().map(String::as_str).skip(1).filter(|word| *word != "--no-shrink");
-        printed(&trial, &verb.iter().copied().chain(own).collect::<Vec<_>>())
-    };
+    let system = ["--with-bus", "--program", &program, "--workload", "w.lua"];
+    let plan = ["--operations", "2", "--lasting", "2s", "--faults", "crash-loop"];
+    let command = |verb: &[&str], flags: &[&str]| printed(&trial, &[verb, &system, &plan, flags].concat());
     let incarnations = |flags: &[&str]| -> Vec<Incarnation> {
         let (_, trace) = command(&["replay", "5", "--trace"], flags);
-        trace.lines().filter_map(|line| serde_json::from_str(line.split_once(" seen ")?.1).ok()).collect()
+        let lists = trace.split(" seen ").skip(1).filter_map(|rest| rest.split_inclusive(']').next());
+        lists.map(|list| serde_json::from_str(list).expect("is what the program prints")).collect()
     };
 
     let seen = incarnations(&[]);

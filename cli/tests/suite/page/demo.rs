@@ -50,7 +50,7 @@ impl Demo {
         assert_eq!(self.running.end(), Some(0));
     }
 
-    /// Puts a backup in the place of the store, with nothing of the former one beside it.
+    /// Puts a backup and its recorded requests in the place of the store, with nothing of the former one beside it.
     pub(crate) fn put_in_place(&self, backup: &str) {
         for file in self.directory.read_dir().expect("can be listed") {
             let path = file.expect("can be listed").path();
@@ -58,7 +58,10 @@ impl Demo {
                 fs::remove_file(path).expect("can be removed");
             }
         }
-        fs::rename(self.directory.join(backup), self.directory.join("demo.db")).expect("can be moved");
+        for end in ["", ".personal"] {
+            let [from, to] = [backup, "demo.db"].map(|name| self.directory.join(format!("{name}{end}")));
+            fs::rename(from, to).expect("can be moved");
+        }
     }
 
     /// Asks it to end, and gives what its last audit said.
