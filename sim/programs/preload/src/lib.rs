@@ -165,7 +165,7 @@ pub mod waiting;
 pub static LIBRARY: Option<&[u8]> = Some(include_bytes!(concat!(env!("OUT_DIR"), "/libdacapo_preload.so")));
 /// The compiled library, to be loaded into programs. `None` on platforms where it cannot work.
 #[cfg(not(carried))]
-pub(crate) static LIBRARY: Option<&[u8]> = None;
+pub static LIBRARY: Option<&[u8]> = None;
 
 #[cfg(preload)]
 #[panic_handler]

@@ -1,6 +1,9 @@
 //! Where programs cannot be simulated.
 
-use std::{collections::BTreeSet, path::PathBuf};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    path::PathBuf,
+};
 
 use dacapo_harness::{
     Family, Outcome, Plan, PlanError, Profile, RunOptions, Runner,
@@ -15,12 +18,12 @@ fn refused<T>() -> anyhow::Result<T> {
 }
 
 /// Simulates a shell.
-pub(crate) fn try_one() -> anyhow::Result<bool> {
+pub fn try_one() -> anyhow::Result<bool> {
     refused()
 }
 
 /// The tool that would pull and build images.
-pub(crate) fn container_tool() -> Result<&'static str, String> {
+pub fn container_tool() -> Result<&'static str, String> {
     Err("this is not Linux".to_owned())
 }
 
@@ -121,6 +124,10 @@ pub(crate) fn trial_properties() -> &'static [(&'static str, &'static str)] {
 pub(crate) enum Suite {}
 
 impl Suite {
+    pub(crate) fn routes(&self) -> BTreeMap<&str, &str> {
+        match *self {}
+    }
+
     pub(crate) fn is_in_doubt(&self) -> bool {
         match *self {}
     }
@@ -186,7 +193,7 @@ pub(crate) fn suite<'a>(_: &'a super::Programs, _: &Profile, _: &dyn Fn(&str, &s
 }
 
 /// The folder beside a plan in which its images travel.
-pub(crate) const CARRIED_IMAGES: &str = "how-to-repeat.images";
+pub const CARRIED_IMAGES: &str = "how-to-repeat.images";
 
 #[expect(clippy::unused_self, reason = "as on Linux")]
 impl super::Programs {
