@@ -52,6 +52,16 @@ fn a_program_on_the_bus_meets_forgettings() {
     let personal = "service.personal(\"Asked\", [\"name\"])\nasyncio.run";
     subject.trial.write("counts.py", &counts::PYTHON.replace("asyncio.run", personal));
     let workload = counts::WORKLOAD.replace("source = \"test\"", "source = \"test\", data = { name = \"Ada\" }");
-    subject.trial.write("w.lua", &workload.replace("n // 2 / 2", "n // 2 * 1.4"));
+    let workload = workload.replace("n // 2 / 2", "n // 2 * 1.4");
+    subject.trial.write("w.lua", &workload);
     assert_prints(&subject.simulated(&["--faults", "person-forgotten", "--stats"]), 0, &["person-forgotten"]);
+
+    // While a sync hangs, the request is sent again and again, to a bus that is idle.
+    let faults = r#"
+bus:faults({
+  { at = 2, lasting = 20, harm = { kind = "slow_disk", write_us = 0, sync_us = 3000000, stalls_permille = 0, stall_us = 0 } },
+  { at = 2.1, lasting = 20, harm = { kind = "person_forgotten" } },
+})"#;
+    subject.trial.write("w.lua", &(workload + faults));
+    assert_prints(&subject.simulated(&["--seeds", "2"]), 0, &["every property held in 2 seeds"]);
 }

@@ -13,9 +13,10 @@ impl Run<'_> {
         let change_ns = self.faults.next_change_us(self.plan_us()).map_or(u64::MAX, |us| us.saturating_mul(US_NS));
         // The least time in which an action of another host can affect this one: at first, the lowest latency of a link.
         let mut min_delay_ns = settings.latency_us.0 * US_NS;
-        // What the supervisor has planned: the end of the phase, tidying, time jumps, mocks, updates and faults.
+        // What the supervisor has planned: the end of the phase, tidying, time jumps, mocks, updates, administration and faults.
         let mut horizon_ns = self.until_ns.min(self.tidied_ns + TIDY_EVERY_NS).min(self.leaps.next_ns());
         horizon_ns = horizon_ns.min(self.mocks.next_ns(self.now_ns)).min(self.updates.next_ns());
+        horizon_ns = horizon_ns.min(self.pausing.next_ns(self.now_ns));
         match self.origin_ns {
             Some(origin_ns) => horizon_ns = horizon_ns.min(origin_ns.saturating_add(change_ns)),
             // Any action of a host may start the plan's clock.

@@ -68,7 +68,7 @@ impl Branches {
                 state.pool.discard(frozen.key, frozen.bytes, &why);
                 state.start_cold::<()>(&why);
                 // What was judged of it cannot be taken back.
-                let error = format!("a run from a snapshot was wrong, since {why}; set DACAPO_SNAPSHOT_MB=0");
+                let error = format!("a run from a snapshot has failed ({why}); try DACAPO_SNAPSHOT_MB=0");
                 result.map(|_| Err(io::Error::other(error).into()))
             }
         }

@@ -24,6 +24,13 @@ pub(in crate::supervisor) struct Pausing {
     requests: Vec<HttpEnd>,
 }
 
+impl Pausing {
+    /// The time from which the next requests may be sent, if they have to wait for it. At other times, only a commit or a fault causes one.
+    pub(in crate::supervisor) fn next_ns(&self, now_ns: u64) -> u64 {
+        if self.next_check_ns > now_ns { self.next_check_ns } else { u64::MAX }
+    }
+}
+
 impl Run<'_> {
     /// Posts to a route of a service. None if the bus cannot be reached.
     pub(in crate::supervisor) fn post_to_bus(
