@@ -41,6 +41,8 @@ impl Follower {
     /// Describes what its backup lacks of a log that ends at `end`.
     fn describe_gap(&self, end: Position) -> String {
         match &self.request {
+            // Its position may be one of a log that this one has replaced.
+            None => format!("has not followed this bus, and may lack any event of its log, which ends at {end}"),
             // A follower reports no lag until it has caught up once.
             Some(request) if request.lag_ms.is_none() => format!("has not caught up with the log, which ends at {end}"),
             _ if self.position < end => format!("may lack the events at positions {} to {end}", self.position.next()),

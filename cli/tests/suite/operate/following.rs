@@ -17,10 +17,7 @@ struct Site {
 impl Site {
     fn new(test: &str) -> Self {
         let scratch = Scratch::new(test);
-        let log = fs::File::create(scratch.join("log")).expect("is made");
-        let mut bus =
-            Running::of(dacapo(&scratch).args(["serve", "--db", "bus.db", "--listen", "127.0.0.1:0"]).stderr(log));
-        let url = bus.line()["bus"].as_str().expect("says where").to_owned();
+        let (bus, url) = serve(&scratch);
         publish(&scratch, &url);
         let follower = follow(&scratch, &url);
         until("the backup is noted", || LatestBackup::of_store(&scratch.join("bus.db")).is_some());
@@ -33,6 +30,14 @@ impl Site {
         assert_eq!(self.bus.end(), Some(0));
         fs::read_to_string(self.scratch.join("log")).expect("can be read")
     }
+}
+
+fn serve(directory: &Path) -> (Running, String) {
+    let log = fs::File::create(directory.join("log")).expect("is made");
+    let mut bus =
+        Running::of(dacapo(directory).args(["serve", "--db", "bus.db", "--listen", "127.0.0.1:0"]).stderr(log));
+    let url = bus.line()["bus"].as_str().expect("says where").to_owned();
+    (bus, url)
 }
 
 fn publish(directory: &Path, url: &str) {
@@ -58,6 +63,18 @@ fn a_bus_that_stops_without_its_follower_says_what_the_backup_lacks() {
     site.follower.kill();
     let log = site.stop();
     assert!(log.contains("may lack the events at positions 2 to 2"), "{log}");
+}
+
+#[test]
+fn a_bus_that_no_follower_has_reached_does_not_trust_the_position_of_the_last_one() {
+    let mut site = Site::new("stop-never-followed");
+    site.follower.kill();
+    site.stop();
+    let note = site.scratch.join("bus.db.follower");
+    fs::write(&note, r#"{"name":"current.db","position":900,"complete_at":1}"#).expect("is written");
+    (site.bus, site.url) = serve(&site.scratch);
+    let log = site.stop();
+    assert!(log.contains("has not followed this bus, and may lack any event"), "{log}");
 }
 
 #[test]
