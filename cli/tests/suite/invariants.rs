@@ -130,7 +130,7 @@ fn no_misspelt_name_in_the_template_passes_in_silence() {
     let (project, file) = (scratch.join("shop"), scratch.join("shop/invariants.lua"));
     let right = fs::read_to_string(&file).unwrap();
     for name in ["Added", "Taken", ".data", ".count", "{ count"] {
-        for (at, _) in right.match_indices(name) {
+        for (at, _) in right.match_indices(name).take(dacapo_testkit::repeats(1, usize::MAX)) {
             let mut wrong = right.clone();
             wrong.insert(at + name.len(), 'x');
             fs::write(&file, &wrong).unwrap();

@@ -45,7 +45,7 @@ fn keep_their_verdicts(name: &str, releases: &[&str]) {
 
 #[test]
 fn failures_of_a_program_keep_their_verdicts() {
-    keep_their_verdicts("program", &[&RELEASED[1..], SINCE_0_5].concat());
+    keep_their_verdicts("program", &[sample(&RELEASED[1..]), SINCE_0_5].concat());
 }
 
 #[test]
@@ -61,7 +61,7 @@ fn failures_of_a_prepared_program_keep_their_verdicts() {
 #[test]
 fn a_script_beside_a_program_and_the_bus_fails_as_it_did() {
     let property = "no_shelf_holds_more_than_12";
-    for release in RELEASED[2..].iter().chain(&[WITH_ANNEXES]) {
+    for release in sample(&RELEASED[2..]).iter().chain(&[WITH_ANNEXES]) {
         let campaign = format!("{release}/with-bus");
         let scratch = scratch("released-with-bus");
         let directory = scratch.path();
