@@ -231,7 +231,7 @@ fn print_revocations(terminal: &Terminal, Revocations { repeated, unknown, .. }:
     }
     if *unknown > 0 {
         terminal.aside(format_args!(
-            "warning: no replaced store tells of {}; revoke again what you have revoked since the backup",
+            "warning: the backup has {} that may have been revoked since; if so, revoke again",
             count(*unknown as u64, "token", "tokens")
         ));
     }

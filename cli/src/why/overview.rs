@@ -122,7 +122,10 @@ fn print_failed_calls(terminal: &Terminal, overview: &Overview, service: &Servic
         let status = calls.status.map_or_else(|| "no status".to_owned(), |status| format!("status {status}"));
         let (number, age) = (count(calls.count, "call", "calls"), duration::show(overview.age(calls.time)));
         let keys: Vec<&str> = calls.keys.iter().map(Key::as_str).collect();
-        let text = format!("{number} ended with {status}, the last {age} ago; latest keys: {}", keys.join(", "));
+        let text = format!(
+            "{number} ended with {status} since the bus started, the last {age} ago; latest keys: {}",
+            keys.join(", ")
+        );
         terminal.status(calls.effect(), readable(&text));
     }
 }
