@@ -110,9 +110,8 @@ pub(crate) fn forget(terminal: &Terminal, arguments: &ForgetArguments) -> anyhow
     if arguments.dry_run {
         return Ok(Exit::Passed);
     }
-    // The copies that the search has found are deleted first.
-    for copies in found.iter().flat_map(Findings::forgetting_copies) {
-        target.commit(copies)?;
+    for further in found.iter().flat_map(Findings::further_forgettings) {
+        target.commit(further)?;
     }
     let outcome = target.commit(Change::Forgotten(persons.clone()))?;
     terminal.object(
@@ -167,10 +166,12 @@ fn print_findings(terminal: &Terminal, found: &Findings) {
         copies => format!(" and {}", count(copies, "further copy", "further copies")),
     };
     terminal.line(format_args!("{} {values}{copies} to delete, and {all} in clear", strong("found      ")));
-    if !found.keys.is_empty() {
-        let keys: Vec<&str> = found.keys.iter().take(PLACES_SHOWN).map(Key::as_str).collect();
-        let more = if found.keys.len() > PLACES_SHOWN { ", and more" } else { "" };
-        terminal.line(format_args!("{} {}{more}", strong("on the keys"), keys.join(", ")));
+    for (label, names) in [("full name  ", &found.full_names), ("on the keys", &found.keys)] {
+        let shown: Vec<&str> = names.iter().take(PLACES_SHOWN).map(Key::as_str).collect();
+        let more = if names.len() > PLACES_SHOWN { ", and more" } else { "" };
+        if !shown.is_empty() {
+            terminal.line(format_args!("{} {}{more}", strong(label), shown.join(", ")));
+        }
     }
     for Place { position, more, is_doubtful, event_type, within, person, field, .. } in
         found.places.iter().take(PLACES_SHOWN)

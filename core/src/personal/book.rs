@@ -114,6 +114,23 @@ impl Book {
         }
     }
 
+    /// The change after which new values of this person are stored again, by the full name and by the short one.
+    pub fn lifting(&self, person: &Key) -> Result<Change, String> {
+        let prefixes: BTreeSet<String> = self.rules().flat_map(Rule::person_kinds).map(|it| format!("{it}-")).collect();
+        let forgotten =
+            |name: String| Key::new(name).ok().filter(|it| self.persons.get(it).is_some_and(|it| !it.is_lifted));
+        let full: Vec<Key> = prefixes.iter().filter_map(|prefix| forgotten(format!("{prefix}{person}"))).collect();
+        if let [one, other, ..] = &full[..] {
+            return Err(format!("a name fits several persons: {one}, {other}; give the full name"));
+        }
+        let short = prefixes.iter().filter_map(|prefix| forgotten(person.as_str().strip_prefix(prefix)?.to_owned()));
+        let mut names = Vec::from_iter(full.into_iter().chain(short));
+        if names.is_empty() || self.persons.contains_key(person) {
+            names.insert(0, person.clone());
+        }
+        Ok(Change::Lifted(names))
+    }
+
     /// Whether no field is personal.
     pub fn is_empty(&self) -> bool {
         self.rules.is_empty()

@@ -72,6 +72,9 @@ pub struct Findings {
     /// The persons who share a given name, such as `customer-7` and `driver-7` for `7`. Such a name is refused.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub namesakes: BTreeSet<Key>,
+    /// The full names of the persons who were given by a short one, such as `user-7` for `7`. They are forgotten too.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub full_names: BTreeSet<Key>,
     /// The persons of whom no event has a declared field.
     pub unknown: BTreeSet<Key>,
     /// The first places where a value stays, or may stay.
@@ -150,8 +153,12 @@ impl Search {
         for event in &page.events {
             if is_first_pass { self.collect_values(event) } else { self.scan_event(event) }
         }
-        // After the first pass, a value that is also in a declared field no longer counts as uncovered.
         if is_first_pass && page.next.is_none() {
+            if let Some(wider) = self.with_full_names() {
+                *self = wider;
+                return;
+            }
+            // A value that is also in a declared field no longer counts as uncovered.
             let declared: BTreeSet<&Words> = self.values.iter().map(|(words, ..)| words).collect();
             self.uncovered.retain(|(words, ..)| !declared.contains(words));
         }
@@ -159,6 +166,17 @@ impl Search {
             Some(_) => Some(Query { cursor: page.next, ..query }),
             None => is_first_pass.then(Query::default),
         };
+    }
+
+    /// A new search that also has the full name for each short one, if some are missing. Values may be stored under only that name.
+    fn with_full_names(&self) -> Option<Self> {
+        let unambiguous = self.full_names.values().filter(|names| names.len() == 1).flatten();
+        let missing: BTreeSet<Key> = unambiguous.filter(|name| !self.persons.contains(*name)).cloned().collect();
+        (!missing.is_empty()).then(|| {
+            let mut wider = Self::new(self.book.clone(), &Vec::from_iter(&self.persons | &missing));
+            wider.findings.full_names = &self.findings.full_names | &missing;
+            wider
+        })
     }
 
     /// What it has found.
@@ -385,10 +403,11 @@ impl Findings {
         is_unknown || self.places.iter().any(|place| !place.is_doubtful) || self.more_places + self.unsearched > 0
     }
 
-    /// The changes that forget the copies. Commit them before the persons are forgotten, since a search needs their values.
-    pub fn forgetting_copies(&self) -> Vec<Change> {
-        let handles: Vec<Key> = self.copies.iter().cloned().collect();
-        handles.chunks(PERSONS_AT_ONCE_MAX).map(|some| Change::Forgotten(some.to_vec())).collect()
+    /// The changes that forget the copies, and then the full names. Commit them before the given names are forgotten, since a search
+    /// needs the values.
+    pub fn further_forgettings(&self) -> Vec<Change> {
+        let names: Vec<Key> = self.copies.iter().chain(&self.full_names).cloned().collect();
+        names.chunks(PERSONS_AT_ONCE_MAX).map(|some| Change::Forgotten(some.to_vec())).collect()
     }
 
     fn keep_for_search(&mut self, sought: &mut BTreeSet<(Words, Key, String)>, value: (Words, Key, String)) {

@@ -25,7 +25,7 @@ class Appended:
 
 @dataclass(frozen=True, slots=True)
 class Forgotten:
-    """Delete the personal values of these persons. They are named as they were to `dacapo forget`."""
+    """Delete the personal values of these persons, such as `customer-7`. After `dacapo forget 7`, both names come."""
 
     persons: list[str]
     checkpoint: str

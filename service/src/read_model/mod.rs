@@ -44,7 +44,7 @@ pub trait Storage: Any + Send {
     /// Deletes all rows. The log is then replayed from its beginning.
     fn clear(&mut self) -> Result<(), Stop>;
 
-    /// Deletes the personal values of a person, who is named as they were to `dacapo forget`: as `7` or as `customer-7`.
+    /// Deletes the personal values of a person, such as `customer-7`. After `dacapo forget 7`, it is called with both names.
     fn forget(&mut self, person: &Key) -> Result<(), Stop>;
 }
 

@@ -76,9 +76,8 @@ pub(super) async fn forget(
         if let Some(why) = outcome.found.as_ref().and_then(Findings::ambiguity) {
             return Err(refusal(StatusCode::BAD_REQUEST, &why));
         }
-        // The copies of values that the search has found are forgotten first.
-        for copies in outcome.found.iter().flat_map(Findings::forgetting_copies) {
-            commit(&shared, permit.clone(), &copies).await?;
+        for further in outcome.found.iter().flat_map(Findings::further_forgettings) {
+            commit(&shared, permit.clone(), &further).await?;
         }
         outcome = Outcome { found: outcome.found, ..commit(&shared, permit, &change).await? };
         outcome.not_reached = timeout(shared.config.request_deadline, clean_store(&shared)).await.map_err(|_| {
@@ -96,7 +95,9 @@ pub(super) async fn lift(
     Extension(permit): Extension<Permit>,
     person: Parts<String>,
 ) -> Result<Response, HttpError> {
-    let change = Change::Lifted(vec![name(path(person)?)?]);
+    let person = name(path(person)?)?;
+    let change = with_book(&shared, |book| book.lifting(&person)).await?;
+    let change = change.map_err(|message| refusal(StatusCode::BAD_REQUEST, &message))?;
     checked(&shared, &change).await?;
     Ok(json(StatusCode::OK, &commit(&shared, permit, &change).await?))
 }

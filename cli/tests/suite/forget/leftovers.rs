@@ -68,6 +68,44 @@ fn a_name_of_two_persons_is_refused_and_a_cached_page_is_sent_anew() {
 }
 
 #[test]
+fn a_short_name_is_forgotten_and_lifted_together_with_its_full_name() {
+    let scratch = Scratch::new("forget-short-name");
+    let here = scratch.path();
+    let bus = process::bus(here);
+    let command = |words: &str| ends(0, here, &format!("{words} --bus {}", bus.url));
+    command("personal Named name");
+    command("personal Ordered address --about user");
+    // Returns whether the store has kept each of the three values.
+    let are_kept =
+        |round: u8| ["Lovelace", "Elmrow", "Oakway"].map(|value| !holders(here, &format!("{value}{round}")).is_empty());
+    let write = |round: u8| {
+        let events = [
+            ("Named", "user-7", json!({ "name": format!("Lovelace{round}") })),
+            ("Ordered", "order-1", json!({ "user": 7, "address": format!("Elmrow{round}") })),
+            ("Ordered", "order-2", json!({ "user": "user-7", "address": format!("Oakway{round}") })),
+        ];
+        for (event_type, key, data) in events {
+            publish(&bus, [&format!("{key}-{round}"), event_type, key], &data.to_string());
+        }
+    };
+
+    write(0);
+    assert!(command("forget 7").contains("full name   user-7"));
+    assert_eq!(are_kept(0), [false; 3]);
+    let told = bus.ask("GET", "/v1/events?type=$Forgotten", "").1.to_string();
+    assert!(told.contains(r#"["user-7"]"#), "read models get the full name: {told}");
+
+    for (round, name) in [(1, "7"), (3, "user-7")] {
+        command(&format!("forget {name} --lift"));
+        write(round);
+        assert_eq!(are_kept(round), [true; 3], "after {name} is lifted");
+        assert_eq!(bus.ask("POST", "/v1/forgotten", r#"{"persons":["7"]}"#).0, 200);
+        write(round + 1);
+        assert_eq!([are_kept(round), are_kept(round + 1)], [[false; 3]; 2]);
+    }
+}
+
+#[test]
 fn a_store_that_is_set_back_by_hand_forgets_again() {
     let scratch = Scratch::new("forget-set-back");
     let here = scratch.path();
