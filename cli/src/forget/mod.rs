@@ -3,6 +3,7 @@
 mod target;
 
 use clap::Args;
+use dacapo_backends::personal::Outcome;
 use dacapo_core::{
     EventType, Key,
     personal::{Change, Findings, Place, Rule},
@@ -110,10 +111,10 @@ pub(crate) fn forget(terminal: &Terminal, arguments: &ForgetArguments) -> anyhow
     if arguments.dry_run {
         return Ok(Exit::Passed);
     }
-    for further in found.iter().flat_map(Findings::further_forgettings) {
-        target.commit(further)?;
+    let mut outcome = Outcome::default();
+    for change in found.as_ref().unwrap_or(&Findings::default()).forgettings(persons) {
+        outcome = target.commit(change)?;
     }
-    let outcome = target.commit(Change::Forgotten(persons.clone()))?;
     terminal.object(
         "forgotten",
         &json!({"persons": persons, "position": outcome.position, "not_reached": outcome.not_reached}),

@@ -183,7 +183,7 @@ fn commit_to_file(path: &Path, change: Change) -> anyhow::Result<Outcome> {
     let mut store =
         SqliteStore::open_with(path, Options { alone: true, ..Options::default() }).map_err(store::cli_error)?;
     let book = Book::read(&mut store)?;
-    let change = if let Change::Lifted(one) = &change { book.lifting(&one[0]).map_err(Usage::error)? } else { change };
+    let change = if let Change::Lifted(one) = &change { book.lifting(&one[0]) } else { change };
     book.check(&change).map_err(Usage::error)?;
     let forgets = matches!(change, Change::Forgotten(_));
     let written = personal::write(&mut store, [(SystemClock::new().now().wall, change)], "$file");

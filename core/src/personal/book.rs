@@ -114,21 +114,24 @@ impl Book {
         }
     }
 
-    /// The change after which new values of this person are stored again, by the full name and by the short one.
-    pub fn lifting(&self, person: &Key) -> Result<Change, String> {
-        let prefixes: BTreeSet<String> = self.rules().flat_map(Rule::person_kinds).map(|it| format!("{it}-")).collect();
-        let forgotten =
-            |name: String| Key::new(name).ok().filter(|it| self.persons.get(it).is_some_and(|it| !it.is_lifted));
-        let full: Vec<Key> = prefixes.iter().filter_map(|prefix| forgotten(format!("{prefix}{person}"))).collect();
-        if let [one, other, ..] = &full[..] {
-            return Err(format!("a name fits several persons: {one}, {other}; give the full name"));
+    /// The change that lifts the forgetting of a person, under all names that one event has forgotten them by.
+    pub fn lifting(&self, person: &Key) -> Change {
+        let at = |name: &Key| self.persons.get(name).map(|it| it.at);
+        let is_alike = |name: &Key| at(name).is_some() && at(name) == at(person);
+        let mut names = BTreeSet::from([person.clone()]);
+        // A full name may be the id in another field, and then has full names itself.
+        let mut ids = vec![person.clone()];
+        while let Some(id) = ids.pop() {
+            let full = self.rules().flat_map(|rule| rule.full_names(id.as_str())).filter(is_alike);
+            ids.extend(full.filter(|name| names.insert(name.clone())));
         }
-        let short = prefixes.iter().filter_map(|prefix| forgotten(person.as_str().strip_prefix(prefix)?.to_owned()));
-        let mut names = Vec::from_iter(full.into_iter().chain(short));
-        if names.is_empty() || self.persons.contains_key(person) {
-            names.insert(0, person.clone());
+        // Under other rules, its id may be somebody else's.
+        for rule in self.rules() {
+            for id in rule.ids_in(person.as_str()) {
+                names.extend(rule.full_names(id).into_iter().chain(Key::new(id)).filter(is_alike));
+            }
         }
-        Ok(Change::Lifted(names))
+        Change::Lifted(names.into_iter().collect())
     }
 
     /// Whether no field is personal.
@@ -282,13 +285,7 @@ impl Book {
 
     /// Whether a key is named like the persons of some rule.
     pub(crate) fn is_person(&self, key: &Key) -> bool {
-        let mut kinds = self.rules().flat_map(Rule::person_kinds);
-        kinds.any(|kind| key.as_str().strip_prefix(kind).is_some_and(|rest| rest.starts_with('-')))
-    }
-
-    /// Whether the persons of some rule have this prefix, such as `user-`.
-    pub(super) fn is_kind(&self, prefix: &str) -> bool {
-        self.rules().flat_map(Rule::person_kinds).any(|kind| prefix.strip_suffix('-') == Some(kind))
+        self.rules().any(|rule| rule.ids_in(key.as_str()).next().is_some())
     }
 
     /// The events that are sent to instances, in the order of the log: the declarations and the latest forgetting.

@@ -150,6 +150,19 @@ impl Rule {
         kinds
     }
 
+    /// The names that an id has besides itself, the shortest last: `user-7` for `7`. An id with such a prefix has none.
+    pub(super) fn full_names(&self, id: &str) -> Vec<Key> {
+        if self.ids_in(id).next().is_some() {
+            return Vec::new();
+        }
+        self.person_kinds().into_iter().filter_map(|kind| Key::new(format!("{kind}-{id}")).ok()).collect()
+    }
+
+    /// The ids of which this is a full name.
+    pub(super) fn ids_in<'a>(&self, name: &'a str) -> impl Iterator<Item = &'a str> {
+        self.person_kinds().into_iter().filter_map(move |kind| name.strip_prefix(kind)?.strip_prefix('-'))
+    }
+
     /// The names of the persons whom this event is about.
     pub(super) fn persons(&self, event: &Event) -> Vec<Key> {
         let named = self.named_in(event.data.as_str()).ok().filter(|named| !named.is_empty());
@@ -166,7 +179,6 @@ impl Rule {
             )
         };
         let values = fields::get_all(data, about);
-        let kinds = self.person_kinds();
         let mut names = Vec::new();
         if values.len() > PERSONS_OF_EVENT_MAX {
             return Err(invalid());
@@ -179,11 +191,7 @@ impl Rule {
             if id.is_empty() {
                 continue;
             }
-            // The id `7` names `7`, and also `user-7` for each kind of person, unless it has such a prefix already.
-            let prefixes = || kinds.iter().map(|kind| format!("{kind}-"));
-            if !prefixes().any(|prefix| id.starts_with(&prefix)) {
-                names.extend(prefixes().filter_map(|prefix| Key::new(prefix + &id).ok()));
-            }
+            names.extend(self.full_names(&id));
             names.push(Key::new(id).map_err(|_| invalid())?);
         }
         let mut seen = std::collections::BTreeSet::new();

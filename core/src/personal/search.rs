@@ -53,8 +53,8 @@ pub struct Search {
     doubtful: Vec<(Key, String, Place)>,
     links: Links,
     calls: LinkedCalls,
-    /// For each given name, the full names that it stands for, such as `customer-7` for `7`.
-    full_names: BTreeMap<Key, BTreeSet<Key>>,
+    /// For each given name, the persons who bear it, such as `customer-7` for `7`, each with all spellings of that full name.
+    bearers: BTreeMap<Key, BTreeMap<Key, BTreeSet<Key>>>,
     /// The places that only a search of texts has found, each with its values.
     text_matches: Vec<(Place, BTreeSet<String>)>,
     findings: Findings,
@@ -121,7 +121,7 @@ impl Search {
         let types: BTreeSet<EventType> = book.types();
         let next_query = (!types.is_empty()).then(|| Query { types: types.into_iter().collect(), ..Query::default() });
         let findings = Findings { unknown: persons.clone(), ..Findings::default() };
-        let (values, uncovered, shared, correlations, doubtful, full_names, text_matches) = Default::default();
+        let (values, uncovered, shared, correlations, doubtful, bearers, text_matches) = Default::default();
         let links = Links::new(&persons);
         Self {
             book,
@@ -134,7 +134,7 @@ impl Search {
             doubtful,
             links,
             calls: LinkedCalls::default(),
-            full_names,
+            bearers,
             text_matches,
             findings,
         }
@@ -170,8 +170,9 @@ impl Search {
 
     /// A new search that also has the full name for each short one, if some are missing. Values may be stored under only that name.
     fn with_full_names(&self) -> Option<Self> {
-        let unambiguous = self.full_names.values().filter(|names| names.len() == 1).flatten();
-        let missing: BTreeSet<Key> = unambiguous.filter(|name| !self.persons.contains(*name)).cloned().collect();
+        let certain = self.bearers.iter().filter(|(given, bearers)| !self.is_ambiguous(given, bearers));
+        let names = certain.flat_map(|(_, bearers)| bearers.values().flatten());
+        let missing: BTreeSet<Key> = names.filter(|name| !self.persons.contains(*name)).cloned().collect();
         (!missing.is_empty()).then(|| {
             let mut wider = Self::new(self.book.clone(), &Vec::from_iter(&self.persons | &missing));
             wider.findings.full_names = &self.findings.full_names | &missing;
@@ -179,8 +180,17 @@ impl Search {
         })
     }
 
+    /// Whether a name may mean several persons, not all of whom are given. One like `user-7` is the same person in any field.
+    fn is_ambiguous(&self, given: &Key, bearers: &BTreeMap<Key, BTreeSet<Key>>) -> bool {
+        let is_word = |text: &str| !text.is_empty() && text.chars().all(char::is_alphabetic);
+        let has_kind = self.book.is_person(given) || given.as_str().split_once('-').is_some_and(|it| is_word(it.0));
+        !has_kind && bearers.len() > 1 && !bearers.keys().all(|name| self.persons.contains(name))
+    }
+
     /// What it has found.
     pub fn findings(mut self) -> Findings {
+        let ambiguous = self.bearers.iter().filter(|(given, bearers)| self.is_ambiguous(given, bearers));
+        self.findings.namesakes = ambiguous.flat_map(|(_, bearers)| bearers.keys().cloned()).collect();
         // A doubtful copy is the person's after all if its value is long and nobody else's. The others are only reported.
         let is_distinctive = |value: &String| value.len() >= DISTINCTIVE_BYTES && !self.shared.contains(value);
         let theirs = self.doubtful.iter().filter(|(_, value, _)| is_distinctive(value));
@@ -204,7 +214,6 @@ impl Search {
             let within = "a call that has no response yet; forget again when it has one";
             self.findings.report(Place::of(&call.event, within, &call.person, "anything"));
         }
-        self.findings.namesakes = self.full_names.into_values().filter(|names| names.len() > 1).flatten().collect();
         self.findings
     }
 
@@ -244,14 +253,17 @@ impl Search {
                 self.findings.keys.insert(event.key.clone());
             }
             for given in about.iter().filter(|name| self.persons.contains(*name)) {
-                // The shortest kind comes last: `user-7` after `order.user-7`.
-                let is_full = |name: &&Key| {
-                    name.as_str().strip_suffix(given.as_str()).is_some_and(|kind| self.book.is_kind(kind))
-                };
-                self.full_names
-                    .entry(given.clone())
-                    .or_default()
-                    .insert(about.iter().rfind(is_full).unwrap_or(given).clone());
+                let by_rule = self.book.rules().map(|rule| rule.full_names(given.as_str()));
+                let fitting = by_rule.filter(|names| !names.is_empty() && names.iter().all(|it| about.contains(it)));
+                let bearers = self.bearers.entry(given.clone()).or_default();
+                let mut is_full = true;
+                for names in fitting {
+                    is_full = false;
+                    bearers.entry(names[names.len() - 1].clone()).or_default().extend(names);
+                }
+                if is_full {
+                    bearers.entry(given.clone()).or_default();
+                }
             }
             let stays = |part: &parts::Part| part.field == field && part.value().is_some() && !is_theirs(&part.about);
             if is_in_clear(event, field) {
@@ -403,11 +415,11 @@ impl Findings {
         is_unknown || self.places.iter().any(|place| !place.is_doubtful) || self.more_places + self.unsearched > 0
     }
 
-    /// The changes that forget the copies, and then the full names. Commit them before the given names are forgotten, since a search
-    /// needs the values.
-    pub fn further_forgettings(&self) -> Vec<Change> {
-        let names: Vec<Key> = self.copies.iter().chain(&self.full_names).cloned().collect();
-        names.chunks(PERSONS_AT_ONCE_MAX).map(|some| Change::Forgotten(some.to_vec())).collect()
+    /// The changes that forget these persons, under their full names too, and the copies. Usually that is one. Otherwise commit
+    /// them in this order, since a further search needs the persons' values.
+    pub fn forgettings(&self, persons: &[Key]) -> Vec<Change> {
+        let names: Vec<Key> = self.copies.iter().chain(&self.full_names).chain(persons).cloned().collect();
+        names.rchunks(PERSONS_AT_ONCE_MAX).rev().map(|some| Change::Forgotten(some.to_vec())).collect()
     }
 
     fn keep_for_search(&mut self, sought: &mut BTreeSet<(Words, Key, String)>, value: (Words, Key, String)) {

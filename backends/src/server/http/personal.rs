@@ -76,10 +76,9 @@ pub(super) async fn forget(
         if let Some(why) = outcome.found.as_ref().and_then(Findings::ambiguity) {
             return Err(refusal(StatusCode::BAD_REQUEST, &why));
         }
-        for further in outcome.found.iter().flat_map(Findings::further_forgettings) {
-            commit(&shared, permit.clone(), &further).await?;
+        for change in outcome.found.as_ref().map_or_else(|| vec![change], |found| found.forgettings(&input.persons)) {
+            outcome = Outcome { found: outcome.found, ..commit(&shared, permit.clone(), &change).await? };
         }
-        outcome = Outcome { found: outcome.found, ..commit(&shared, permit, &change).await? };
         outcome.not_reached = timeout(shared.config.request_deadline, clean_store(&shared)).await.map_err(|_| {
             let detail = "the values are deleted, but the files are not clean yet: a backup or another process still \
                           reads an older state of the store";
@@ -97,7 +96,6 @@ pub(super) async fn lift(
 ) -> Result<Response, HttpError> {
     let person = name(path(person)?)?;
     let change = with_book(&shared, |book| book.lifting(&person)).await?;
-    let change = change.map_err(|message| refusal(StatusCode::BAD_REQUEST, &message))?;
     checked(&shared, &change).await?;
     Ok(json(StatusCode::OK, &commit(&shared, permit, &change).await?))
 }

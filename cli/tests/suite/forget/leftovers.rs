@@ -2,7 +2,7 @@
 
 use std::{fs, os::unix::fs::PermissionsExt as _};
 
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::{holders, publish};
 use crate::support::{Scratch, ends, http, process};
@@ -90,10 +90,10 @@ fn a_short_name_is_forgotten_and_lifted_together_with_its_full_name() {
     };
 
     write(0);
-    assert!(command("forget 7").contains("full name   user-7"));
+    assert!(command("forget 7").contains("full name user-7"));
     assert_eq!(are_kept(0), [false; 3]);
     let told = bus.ask("GET", "/v1/events?type=$Forgotten", "").1.to_string();
-    assert!(told.contains(r#"["user-7"]"#), "read models get the full name: {told}");
+    assert!(told.contains(r#"["user-7","7"]"#), "read models get the full name: {told}");
 
     for (round, name) in [(1, "7"), (3, "user-7")] {
         command(&format!("forget {name} --lift"));
@@ -103,6 +103,39 @@ fn a_short_name_is_forgotten_and_lifted_together_with_its_full_name() {
         write(round + 1);
         assert_eq!([are_kept(round), are_kept(round + 1)], [[false; 3]; 2]);
     }
+}
+
+#[test]
+fn a_person_in_several_roles_is_forgotten_and_no_namesake_is_lifted() {
+    let scratch = Scratch::new("forget-roles");
+    let here = scratch.path();
+    let bus = process::bus(here);
+    let command = |code, words: &str| ends(code, here, &format!("{words} --bus {}", bus.url));
+    let write = |kind: &str, id: Value, text: &str| {
+        let data = json!({ kind: id, "text": format!("{text} Lane") }).to_string();
+        publish(&bus, [text, &format!("By{kind}"), "depot"], &data);
+    };
+    let is_kept = |text: &str| !holders(here, text).is_empty();
+    command(0, "personal Named text");
+    for kind in ["business", "sender", "driver"] {
+        command(0, &format!("personal By{kind} text --about {kind}"));
+    }
+    publish(&bus, ["named", "Named", "business-7"], r#"{"text":"Ash Lane"}"#);
+    write("business", json!(7), "Birch");
+    write("sender", json!("business-7"), "Cedar");
+    command(0, "forget 7");
+    assert_eq!(["Ash Lane", "Birch Lane", "Cedar Lane"].map(is_kept), [false; 3]);
+
+    assert!(command(2, "forget driver-7 --lift").contains("never forgotten"));
+    command(0, "forget driver-7 --no-search");
+    command(0, "forget 7 --lift");
+    write("business", json!(7), "Elm");
+    write("sender", json!("business-7"), "Fir");
+    write("driver", json!(7), "Hazel");
+    assert_eq!(["Elm Lane", "Fir Lane", "Hazel Lane"].map(is_kept), [true, true, false]);
+
+    command(0, "forget business-7");
+    assert_eq!(["Elm Lane", "Fir Lane"].map(is_kept), [false; 2]);
 }
 
 #[test]

@@ -47,6 +47,7 @@ impl Run<'_> {
             && !self.request.prepares()
             // A fault of the plan that follows may begin at once.
             && !self.is_in_shared_start()
+            && !self.may_reset_outside()
             && !holds_step()
             && !counts_calls()
             && !self.starts.iter().any(Start::is_failing)

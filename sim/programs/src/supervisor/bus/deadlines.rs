@@ -50,6 +50,13 @@ impl Run<'_> {
         Ok(())
     }
 
+    /// Whether any commit may begin a fault that resets the connections to an external service.
+    pub(in crate::supervisor) fn may_reset_outside(&self) -> bool {
+        let Some(bus) = self.bus.as_ref().filter(|_| self.faults.hold().is_some()) else { return false };
+        let mut outsides = bus.known.log().services().filter_map(|(courier, _)| courier.as_str().split_once('.'));
+        outsides.any(|(_, name)| self.specs.iter().any(|it| it.service.as_str() == name && it.refuses_as(&it.service)))
+    }
+
     /// Resets all connections to the external service whose calls are held, if there is one.
     fn reset_outside(&mut self, hold: &Hold) {
         let Some(outside) = hold.outside() else { return };
