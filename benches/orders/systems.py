@@ -53,7 +53,7 @@ class Process:
     def _family(self) -> dict[int, list[str]]:
         """For it and each child, the fields of /proc/PID/stat that follow the name."""
         family = {}
-        for stat in Path("/proc").glob("[0-9]*/stat"):
+        for stat in (process / "stat" for process in Path("/proc").glob("[0-9]*")):
             with contextlib.suppress(OSError):
                 pid, fields = int(stat.parent.name), stat.read_text().rpartition(")")[2].split()
                 if self._popen.pid in (pid, int(fields[1])):
