@@ -51,7 +51,8 @@ pub(crate) struct ForgetArguments {
     /// Only search: print how many values would be deleted, and where readable copies would stay
     #[arg(long, conflicts_with_all = ["no_search", "lift", "list"])]
     dry_run: bool,
-    /// Do not search the whole log for copies of the values; such copies then stay
+    /// Do not search the whole log for copies of the values; such copies then stay. For a name that may be short, such as
+    /// 7 for user-7, it searches anyway
     #[arg(long)]
     no_search: bool,
     /// Store new values of these persons again; the forgotten ones stay forgotten
@@ -99,15 +100,16 @@ pub(crate) fn forget(terminal: &Terminal, arguments: &ForgetArguments) -> anyhow
         }
         return Ok(Exit::Passed);
     }
-    let found = if arguments.no_search { None } else { Some(target.search(persons)?) };
+    let rules = if arguments.no_search { target.read_rules()?.rules() } else { Vec::new() };
+    // Only the search finds out who is meant by a short name.
+    let is_searched = !arguments.no_search || persons.iter().any(|name| Rule::may_be_short(&rules, name));
+    let found = is_searched.then(|| target.search(persons)).transpose()?;
     if let Some(found) = &found {
         if let Some(why) = found.ambiguity() {
             return Err(Usage::error(why));
         }
         print_findings(terminal, found);
     }
-    // A rule may hold only for keys with a prefix. Without a search, the other keys are named below as not reached.
-    let unsearched_rules = if arguments.no_search { target.read_rules()?.rules() } else { Vec::new() };
     if arguments.dry_run {
         return Ok(Exit::Passed);
     }
@@ -129,16 +131,21 @@ pub(crate) fn forget(terminal: &Terminal, arguments: &ForgetArguments) -> anyhow
     for place in &outcome.not_reached {
         terminal.line(format_args!("{} {place}", strong("not reached")));
     }
-    if arguments.no_search {
-        let copies = "copies in calls, kept responses and errors that only the search finds";
-        terminal.line(format_args!("{} {copies}", strong("not reached")));
-    }
-    for rule in unsearched_rules.iter().filter(|rule| !rule.prefix().is_empty()) {
-        let (event_type, prefix) = (&rule.event_type, rule.prefix());
-        terminal.line(format_args!("{} {event_type} on keys that do not begin with {prefix}", strong("not reached")));
+    if !is_searched {
+        print_unsearched(terminal, &rules);
     }
     let is_incomplete = outcome.leaves_a_store() || found.as_ref().is_some_and(Findings::leaves_values);
     Ok(if is_incomplete { Exit::Inconclusive } else { Exit::Passed })
+}
+
+/// Names what only a search would have found.
+fn print_unsearched(terminal: &Terminal, rules: &[Rule]) {
+    let copies = "copies in calls, kept responses and errors that only the search finds";
+    terminal.line(format_args!("{} {copies}", strong("not reached")));
+    for rule in rules.iter().filter(|rule| !rule.prefix().is_empty()) {
+        let (event_type, prefix) = (&rule.event_type, rule.prefix());
+        terminal.line(format_args!("{} {event_type} on keys that do not begin with {prefix}", strong("not reached")));
+    }
 }
 
 fn describe(rule: &Rule) -> String {
@@ -173,6 +180,10 @@ fn print_findings(terminal: &Terminal, found: &Findings) {
         if !shown.is_empty() {
             terminal.line(format_args!("{} {}{more}", strong(label), shown.join(", ")));
         }
+    }
+    for id in &found.shared_ids {
+        let line = "is forgotten only under that name; in other fields it is taken for somebody else's";
+        terminal.line(format_args!("{} {id} {line}", strong("the id     ")));
     }
     for Place { position, more, is_doubtful, event_type, within, person, field, .. } in
         found.places.iter().take(PLACES_SHOWN)

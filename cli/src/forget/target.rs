@@ -116,7 +116,7 @@ impl Target {
                 Ok(PersonalRules {
                     personal: book.rules().cloned().collect(),
                     prefixes: book.rules().map(|rule| rule.prefix().to_owned()).collect(),
-                    forgotten: book.forgotten().count() as u64,
+                    forgotten: book.count_forgotten(),
                 })
             }
         }

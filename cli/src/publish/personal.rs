@@ -105,11 +105,7 @@ impl PersonalChanges {
                     let body = json!({ "persons": change.forgotten_names(), "search": false });
                     bus.call::<Value>(Method::Post, &["v1", "forgotten"], &body).await?;
                 }
-                Change::Lifted(persons) => {
-                    for person in persons {
-                        bus.call::<Value>(Method::Delete, &["v1", "forgotten", person.as_str()], &Value::Null).await?;
-                    }
-                }
+                Change::Lifted(persons) => self.lift(bus, persons).await?,
             }
             // The log now has the change, and this line is its match.
             self.catch_up(bus).await?;
@@ -122,6 +118,18 @@ impl PersonalChanges {
             Change::Lifted(persons) => persons.iter().for_each(|person| _ = self.forgotten.remove(person)),
         }
         Ok(true)
+    }
+
+    /// The bus lifts a name with the person's other names. The longest goes first, since a bare id may mean several persons.
+    async fn lift(&mut self, bus: &Client, names: &[Key]) -> Result<(), ClientError> {
+        let mut names = names.to_vec();
+        names.sort_by_key(|name| name.as_str().len());
+        while let Some(name) = names.pop() {
+            bus.call::<Value>(Method::Delete, &["v1", "forgotten", name.as_str()], &Value::Null).await?;
+            self.catch_up(bus).await?;
+            names.retain(|name| self.book.is_forgotten(name));
+        }
+        Ok(())
     }
 
     /// Consumes one unmatched occurrence of `change`. Returns false if there is none.

@@ -114,24 +114,61 @@ impl Book {
         }
     }
 
-    /// The change that lifts the forgetting of a person, under all names that one event has forgotten them by.
+    /// The change that lifts the forgetting of a person, under all names that they are forgotten by.
     pub fn lifting(&self, person: &Key) -> Change {
-        let at = |name: &Key| self.persons.get(name).map(|it| it.at);
-        let is_alike = |name: &Key| at(name).is_some() && at(name) == at(person);
-        let mut names = BTreeSet::from([person.clone()]);
-        // A full name may be the id in another field, and then has full names itself.
-        let mut ids = vec![person.clone()];
-        while let Some(id) = ids.pop() {
-            let full = self.rules().flat_map(|rule| rule.full_names(id.as_str())).filter(is_alike);
-            ids.extend(full.filter(|name| names.insert(name.clone())));
+        let (mut names, mut unvisited) = (BTreeSet::new(), self.forgotten_with_id(person));
+        names.extend(unvisited.iter().cloned());
+        names.extend(self.is_forgotten(person).then(|| person.clone()));
+        unvisited.push(person.clone());
+        while let Some(name) = unvisited.pop() {
+            let others = self.other_names(&name).into_iter().filter(|other| self.is_forgotten(other));
+            unvisited.extend(others.filter(|other| names.insert(other.clone())));
         }
-        // Under other rules, its id may be somebody else's.
+        Change::Lifted(if names.is_empty() { vec![person.clone()] } else { names.into_iter().collect() })
+    }
+
+    /// The forgotten persons whom a bare id means: those who were forgotten in one event with it, or else the only one.
+    fn forgotten_with_id(&self, id: &Key) -> Vec<Key> {
+        let forgotten = |rule: &Rule| rule.full_names(id.as_str()).into_iter().rfind(|name| self.is_forgotten(name));
+        let mut persons: BTreeSet<Key> = self.rules().filter_map(forgotten).collect();
+        if self.is_forgotten(id) && !self.has_one_kind() {
+            persons.retain(|person| self.persons[person].at == self.persons[id].at);
+        } else if persons.len() > 1 {
+            persons.clear();
+        }
+        persons.into_iter().collect()
+    }
+
+    /// The other spellings of a full name, its id, and the names that it has in other fields, such as `sender-user-7`.
+    fn other_names(&self, name: &Key) -> Vec<Key> {
+        let mut names = Vec::new();
+        // Among several kinds, a forgotten id may be somebody else's.
+        let owns_id = self.has_one_kind() || self.is_forgotten(name);
         for rule in self.rules() {
-            for id in rule.ids_in(person.as_str()) {
-                names.extend(rule.full_names(id).into_iter().chain(Key::new(id)).filter(is_alike));
+            for id in rule.ids_in(name.as_str()) {
+                names.extend(rule.full_names(id));
+                names.extend(Key::new(id).ok().filter(|_| owns_id));
+            }
+            if self.has_kind(name) {
+                names.extend(rule.full_names(name.as_str()));
             }
         }
-        Change::Lifted(names.into_iter().collect())
+        names
+    }
+
+    /// Whether new values under this name are not stored.
+    pub fn is_forgotten(&self, name: &Key) -> bool {
+        self.persons.get(name).is_some_and(|it| !it.is_lifted)
+    }
+
+    fn has_one_kind(&self) -> bool {
+        self.rules().filter_map(|rule| rule.person_kinds().pop()).collect::<BTreeSet<_>>().len() == 1
+    }
+
+    /// Whether a name begins with a word and a hyphen, as `user-7` does. That is the same person in any field.
+    pub(super) fn has_kind(&self, name: &Key) -> bool {
+        let is_word = |text: &str| !text.is_empty() && text.chars().all(char::is_alphabetic);
+        self.is_person(name) || name.as_str().split_once('-').is_some_and(|(kind, _)| is_word(kind))
     }
 
     /// Whether no field is personal.
@@ -177,6 +214,17 @@ impl Book {
     pub fn forgotten(&self) -> impl Iterator<Item = &Key> {
         let persons = self.persons.iter().filter(|(_, forgotten)| !forgotten.is_lifted).map(|(person, _)| person);
         persons.filter(|person| !copies::is_handle(person))
+    }
+
+    /// How many persons are [forgotten](Self::forgotten). `7` and `user-7` are one.
+    pub fn count_forgotten(&self) -> u64 {
+        let names: BTreeSet<&str> = self.forgotten().map(Key::as_str).collect();
+        // A person counts under the shortest of their names.
+        let has_shorter = |name: &str, rule: &Rule| {
+            let is_shorter = |other: &str| other.len() < name.len() && names.contains(other);
+            rule.ids_in(name).any(|id| is_shorter(id) || rule.full_names(id).iter().any(|it| is_shorter(it.as_str())))
+        };
+        names.iter().filter(|name| !self.rules().any(|rule| has_shorter(name, rule))).count() as u64
     }
 
     /// The persons of an event's declared fields.

@@ -152,15 +152,23 @@ impl Rule {
 
     /// The names that an id has besides itself, the shortest last: `user-7` for `7`. An id with such a prefix has none.
     pub(super) fn full_names(&self, id: &str) -> Vec<Key> {
-        if self.ids_in(id).next().is_some() {
+        let kinds = self.person_kinds();
+        if kinds.iter().any(|kind| id_in(id, kind).is_some()) {
             return Vec::new();
         }
-        self.person_kinds().into_iter().filter_map(|kind| Key::new(format!("{kind}-{id}")).ok()).collect()
+        kinds.into_iter().filter_map(|kind| Key::new(format!("{kind}-{id}")).ok()).collect()
     }
 
     /// The ids of which this is a full name.
     pub(super) fn ids_in<'a>(&self, name: &'a str) -> impl Iterator<Item = &'a str> {
-        self.person_kinds().into_iter().filter_map(move |kind| name.strip_prefix(kind)?.strip_prefix('-'))
+        self.person_kinds().into_iter().filter_map(move |kind| id_in(name, kind))
+    }
+
+    /// Whether a name may be short for a full one under these rules, as `7` is for `user-7`.
+    #[doc(hidden)]
+    pub fn may_be_short(rules: &[Self], name: &Key) -> bool {
+        let is_full = rules.iter().any(|rule| rule.ids_in(name.as_str()).next().is_some());
+        !is_full && rules.iter().any(|rule| rule.about.is_some())
     }
 
     /// The names of the persons whom this event is about.
@@ -198,6 +206,11 @@ impl Rule {
         names.retain(|name| seen.insert(name.clone()));
         Ok(names)
     }
+}
+
+/// The id in the full name of a person of this kind.
+fn id_in<'a>(name: &'a str, kind: &str) -> Option<&'a str> {
+    name.strip_prefix(kind)?.strip_prefix('-')
 }
 
 /// What an event on the key `$personal` says.

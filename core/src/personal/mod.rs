@@ -16,6 +16,7 @@
 
 mod affected;
 pub mod annex;
+mod bearers;
 mod book;
 mod change;
 mod copies;

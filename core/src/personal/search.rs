@@ -4,12 +4,13 @@
 //! A *copy* is a cached request, a call or an error text, and is forgotten by its *handle*, a key of its own. A *namesake*
 //! is another person who has the same value. [Requests](super::links) and [calls](super::linked_calls) are also found by their keys.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
 use super::{
     Book, Change, KEY, Rule,
+    bearers::Bearers,
     book::UncoveredField,
     copies, fields,
     linked_calls::LinkedCalls,
@@ -53,8 +54,7 @@ pub struct Search {
     doubtful: Vec<(Key, String, Place)>,
     links: Links,
     calls: LinkedCalls,
-    /// For each given name, the persons who bear it, such as `customer-7` for `7`, each with all spellings of that full name.
-    bearers: BTreeMap<Key, BTreeMap<Key, BTreeSet<Key>>>,
+    bearers: Bearers,
     /// The places that only a search of texts has found, each with its values.
     text_matches: Vec<(Place, BTreeSet<String>)>,
     findings: Findings,
@@ -75,6 +75,9 @@ pub struct Findings {
     /// The full names of the persons who were given by a short one, such as `user-7` for `7`. They are forgotten too.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub full_names: BTreeSet<Key>,
+    /// The given numbers that are forgotten only under their full names, since another kind of person may get them too.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub shared_ids: BTreeSet<Key>,
     /// The persons of whom no event has a declared field.
     pub unknown: BTreeSet<Key>,
     /// The first places where a value stays, or may stay.
@@ -153,11 +156,13 @@ impl Search {
         for event in &page.events {
             if is_first_pass { self.collect_values(event) } else { self.scan_event(event) }
         }
+        if page.next.is_none()
+            && let Some(again) = self.with_full_names()
+        {
+            *self = again;
+            return;
+        }
         if is_first_pass && page.next.is_none() {
-            if let Some(wider) = self.with_full_names() {
-                *self = wider;
-                return;
-            }
             // A value that is also in a declared field no longer counts as uncovered.
             let declared: BTreeSet<&Words> = self.values.iter().map(|(words, ..)| words).collect();
             self.uncovered.retain(|(words, ..)| !declared.contains(words));
@@ -168,29 +173,22 @@ impl Search {
         };
     }
 
-    /// A new search that also has the full name for each short one, if some are missing. Values may be stored under only that name.
+    /// A new search with the full name for each short one, if it lacks some. Values may be stored under only that name.
     fn with_full_names(&self) -> Option<Self> {
-        let certain = self.bearers.iter().filter(|(given, bearers)| !self.is_ambiguous(given, bearers));
-        let names = certain.flat_map(|(_, bearers)| bearers.values().flatten());
-        let missing: BTreeSet<Key> = names.filter(|name| !self.persons.contains(*name)).cloned().collect();
-        (!missing.is_empty()).then(|| {
-            let mut wider = Self::new(self.book.clone(), &Vec::from_iter(&self.persons | &missing));
-            wider.findings.full_names = &self.findings.full_names | &missing;
-            wider
+        let names = self.bearers.resolve(&self.book, &self.persons);
+        (names != self.persons).then(|| {
+            let mut again = Self::new(self.book.clone(), &Vec::from_iter(names));
+            again.findings.full_names = &self.findings.full_names | &(&again.persons - &self.persons);
+            again.findings.shared_ids = &self.findings.shared_ids | &(&self.persons - &again.persons);
+            again
         })
-    }
-
-    /// Whether a name may mean several persons, not all of whom are given. One like `user-7` is the same person in any field.
-    fn is_ambiguous(&self, given: &Key, bearers: &BTreeMap<Key, BTreeSet<Key>>) -> bool {
-        let is_word = |text: &str| !text.is_empty() && text.chars().all(char::is_alphabetic);
-        let has_kind = self.book.is_person(given) || given.as_str().split_once('-').is_some_and(|it| is_word(it.0));
-        !has_kind && bearers.len() > 1 && !bearers.keys().all(|name| self.persons.contains(name))
     }
 
     /// What it has found.
     pub fn findings(mut self) -> Findings {
-        let ambiguous = self.bearers.iter().filter(|(given, bearers)| self.is_ambiguous(given, bearers));
-        self.findings.namesakes = ambiguous.flat_map(|(_, bearers)| bearers.keys().cloned()).collect();
+        self.findings.namesakes = self.bearers.namesakes(&self.book, &self.persons);
+        let Findings { unknown, full_names, .. } = &mut self.findings;
+        unknown.retain(|name| !full_names.contains(name) && !self.bearers.is_mentioned(name));
         // A doubtful copy is the person's after all if its value is long and nobody else's. The others are only reported.
         let is_distinctive = |value: &String| value.len() >= DISTINCTIVE_BYTES && !self.shared.contains(value);
         let theirs = self.doubtful.iter().filter(|(_, value, _)| is_distinctive(value));
@@ -221,6 +219,7 @@ impl Search {
     fn collect_uncovered(&mut self, event: &Event) {
         for UncoveredField { rule, path, persons } in self.book.uncovered_fields_of(event) {
             let Some(person) = persons.iter().find(|person| self.persons.contains(*person)) else { continue };
+            self.bearers.note_mention(&self.book, &self.persons, &persons);
             if !is_in_clear(event, path) {
                 continue;
             }
@@ -245,26 +244,17 @@ impl Search {
         let text = event.data.as_str();
         for (field, about) in self.book.fields_of(event) {
             let Some(person) = about.iter().find(|person| self.persons.contains(*person)) else { continue };
-            let Some(range) = fields::find(text, field) else { continue };
+            let Some(range) = fields::find(text, field) else {
+                self.bearers.note_mention(&self.book, &self.persons, &about);
+                continue;
+            };
             self.findings.unknown.retain(|unknown| !about.contains(unknown));
             self.correlations.insert(event.correlation.clone());
             self.links.add_key(&event.key, person);
             if self.findings.keys.len() < KEYS_NAMED_MAX {
                 self.findings.keys.insert(event.key.clone());
             }
-            for given in about.iter().filter(|name| self.persons.contains(*name)) {
-                let by_rule = self.book.rules().map(|rule| rule.full_names(given.as_str()));
-                let fitting = by_rule.filter(|names| !names.is_empty() && names.iter().all(|it| about.contains(it)));
-                let bearers = self.bearers.entry(given.clone()).or_default();
-                let mut is_full = true;
-                for names in fitting {
-                    is_full = false;
-                    bearers.entry(names[names.len() - 1].clone()).or_default().extend(names);
-                }
-                if is_full {
-                    bearers.entry(given.clone()).or_default();
-                }
-            }
+            self.bearers.note_owner(&self.book, &self.persons, &about);
             let stays = |part: &parts::Part| part.field == field && part.value().is_some() && !is_theirs(&part.about);
             if is_in_clear(event, field) {
                 self.findings.report(Place::of(event, "the data, which is older than the declaration", person, field));
@@ -286,6 +276,9 @@ impl Search {
         let stripped = parts::without(original, |person| self.persons.contains(person));
         if stripped.is_some() {
             self.findings.unknown.retain(|person| parts::values(original).all(|value| !value.about.contains(person)));
+            for value in parts::values(original) {
+                self.bearers.note_mention(&self.book, &self.persons, value.about);
+            }
         }
         let event = stripped.as_ref().unwrap_or(original);
         let within = match event.event_type.as_str() {
@@ -406,7 +399,9 @@ impl Findings {
     /// Why the persons cannot be forgotten under these names, if that is so.
     pub fn ambiguity(&self) -> Option<String> {
         let names: Vec<&str> = self.namesakes.iter().map(Key::as_str).collect();
-        (!names.is_empty()).then(|| format!("a name fits several persons: {}; give the full name", names.join(", ")))
+        (!names.is_empty()).then(|| {
+            format!("a name fits several persons: {}; give the full name, or all that you mean", names.join(", "))
+        })
     }
 
     /// Whether a value is known to stay, or a name is unknown, and so perhaps misspelt.
@@ -418,6 +413,7 @@ impl Findings {
     /// The changes that forget these persons, under their full names too, and the copies. Usually that is one. Otherwise commit
     /// them in this order, since a further search needs the persons' values.
     pub fn forgettings(&self, persons: &[Key]) -> Vec<Change> {
+        let persons = persons.iter().filter(|name| !self.shared_ids.contains(*name));
         let names: Vec<Key> = self.copies.iter().chain(&self.full_names).chain(persons).cloned().collect();
         names.rchunks(PERSONS_AT_ONCE_MAX).rev().map(|some| Change::Forgotten(some.to_vec())).collect()
     }

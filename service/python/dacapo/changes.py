@@ -25,7 +25,7 @@ class Appended:
 
 @dataclass(frozen=True, slots=True)
 class Forgotten:
-    """Delete the personal values of these persons, such as `customer-7`. After `dacapo forget 7`, both names come."""
+    """Delete the personal values of these persons, such as `customer-7`. Its id `7` may come too."""
 
     persons: list[str]
     checkpoint: str

@@ -44,7 +44,7 @@ pub trait Storage: Any + Send {
     /// Deletes all rows. The log is then replayed from its beginning.
     fn clear(&mut self) -> Result<(), Stop>;
 
-    /// Deletes the personal values of a person, such as `customer-7`. After `dacapo forget 7`, it is called with both names.
+    /// Deletes the personal values of a person, such as `customer-7`. It may also be called with the id `7`.
     fn forget(&mut self, person: &Key) -> Result<(), Stop>;
 }
 

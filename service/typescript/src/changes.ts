@@ -10,7 +10,7 @@ const ALL_VALUES = "$copy/all";
 
 /**
  * - `appended`: the next event.
- * - `forgotten`: delete the personal values of these persons, such as `customer-7`. After `dacapo forget 7`, both names come.
+ * - `forgotten`: delete the personal values of these persons, such as `customer-7`. Its id `7` may come too.
  * - `replaced`: the log is another one, such as a restored backup. Delete all rows: the present log follows from its beginning.
  */
 export type Change<E = Event> = { readonly checkpoint: string } & (

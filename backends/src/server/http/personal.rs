@@ -27,7 +27,7 @@ use crate::{
 const CLEANING_PAUSE: Duration = Duration::from_millis(250);
 
 pub(super) async fn list(State(shared): State<Arc<Shared>>) -> Result<Response, HttpError> {
-    let (book, forgotten) = with_book(&shared, |book| (book.declarations(), book.forgotten().count())).await?;
+    let (book, forgotten) = with_book(&shared, |book| (book.declarations(), book.count_forgotten())).await?;
     let rules: Vec<_> = book.rules().collect();
     // The prefixes are listed beside the rules, since clients of /v1 refuse a rule with an extra field.
     let prefixes: Vec<&str> = book.rules().map(Rule::prefix).collect();

@@ -95,7 +95,10 @@ fn a_short_name_is_forgotten_and_lifted_together_with_its_full_name() {
     let told = bus.ask("GET", "/v1/events?type=$Forgotten", "").1.to_string();
     assert!(told.contains(r#"["user-7","7"]"#), "read models get the full name: {told}");
 
+    assert!(command("personal").contains("1 person is forgotten"));
+
     for (round, name) in [(1, "7"), (3, "user-7")] {
+        command("forget user-7");
         command(&format!("forget {name} --lift"));
         write(round);
         assert_eq!(are_kept(round), [true; 3], "after {name} is lifted");
@@ -103,6 +106,11 @@ fn a_short_name_is_forgotten_and_lifted_together_with_its_full_name() {
         write(round + 1);
         assert_eq!([are_kept(round), are_kept(round + 1)], [[false; 3]; 2]);
     }
+
+    command("forget 7 --lift");
+    write(5);
+    command("forget 7 --no-search");
+    assert_eq!(are_kept(5), [false; 3]);
 }
 
 #[test]
@@ -125,10 +133,16 @@ fn a_person_in_several_roles_is_forgotten_and_no_namesake_is_lifted() {
     write("sender", json!("business-7"), "Cedar");
     command(0, "forget 7");
     assert_eq!(["Ash Lane", "Birch Lane", "Cedar Lane"].map(is_kept), [false; 3]);
+    write("business", json!(7), "Larch");
+    write("driver", json!(7), "Maple");
+    assert_eq!(["Larch Lane", "Maple Lane"].map(is_kept), [false, true], "a later driver is somebody else");
+    assert!(command(2, "forget 7 --no-search").contains("a name fits several persons"));
+    command(0, "forget business-7 --no-search");
+    assert!(command(0, "personal").contains("1 person is forgotten"));
 
     assert!(command(2, "forget driver-7 --lift").contains("never forgotten"));
-    command(0, "forget driver-7 --no-search");
     command(0, "forget 7 --lift");
+    command(0, "forget driver-7 --no-search");
     write("business", json!(7), "Elm");
     write("sender", json!("business-7"), "Fir");
     write("driver", json!(7), "Hazel");
@@ -136,6 +150,29 @@ fn a_person_in_several_roles_is_forgotten_and_no_namesake_is_lifted() {
 
     command(0, "forget business-7");
     assert_eq!(["Elm Lane", "Fir Lane"].map(is_kept), [false; 2]);
+}
+
+#[test]
+fn a_short_name_is_found_in_an_event_without_personal_values() {
+    let scratch = Scratch::new("forget-mention");
+    let here = scratch.path();
+    let bus = process::bus(here);
+    let command = |words: &str| ends(0, here, &format!("{words} --bus {}", bus.url));
+    command("personal Named name");
+    command("personal Ordered address --about user");
+    publish(&bus, ["named", "Named", "user-7"], r#"{"name":"Lovelace"}"#);
+    publish(&bus, ["ordered", "Ordered", "order-1"], r#"{"user":7}"#);
+    command("forget 7");
+    assert!(holders(here, "Lovelace").is_empty());
+
+    assert_eq!(bus.ask("POST", "/v1/forgotten", r#"{"persons":["8"],"search":false}"#).0, 200);
+    command("forget user-8 --lift");
+    publish(&bus, ["later", "Ordered", "order-2"], r#"{"user":8,"address":"Elmrow"}"#);
+    assert!(!holders(here, "Elmrow").is_empty());
+
+    command("personal Drove licence --about driver");
+    publish(&bus, ["drove", "Drove", "trip-1"], r#"{"driver":7,"licence":"X123456"}"#);
+    assert!(ends(2, here, &format!("forget 7 --bus {}", bus.url)).contains("driver-7, user-7"));
 }
 
 #[test]

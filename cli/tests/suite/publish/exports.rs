@@ -74,6 +74,22 @@ fn declarations_forgettings_and_liftings_are_carried_over_once() {
 }
 
 #[test]
+fn each_lifting_of_a_person_with_two_names_is_carried_over() {
+    let [from, to] = ["two-names-from", "two-names-to"].map(Log::new);
+    from.run("personal Signed name --about user");
+    let sign =
+        |name| from.run(&format!("publish --type Signed --key book --data {}", json!({"user": 7, "name": name})));
+    for name in ["Erika", "Yorick"] {
+        sign(name);
+        from.run("forget 7");
+        from.run("forget 7 --lift");
+    }
+    sign("Zelda");
+    assert_is_quiet(&to.import(&from.export()));
+    assert_eq!(to.names("book"), ["(forgotten)", "(forgotten)", "Zelda"]);
+}
+
+#[test]
 fn a_forgetting_of_another_log_deletes_no_values_of_a_namesake() {
     let [from, to] = ["Erika", "Zelda"].map(|name| Log::of_person("namesake", name));
     from.run("forget user-1");
