@@ -95,8 +95,13 @@ pub(crate) fn forget(terminal: &Terminal, arguments: &ForgetArguments) -> anyhow
     let (mut target, persons) = (Target::open(&arguments.target)?, &arguments.persons);
     if arguments.lift {
         for person in persons {
-            terminal.object("lifted", &target.commit(Change::Lifted(vec![person.clone()]))?);
-            terminal.line(format_args!("{} new values of {person} are stored again", strong("lifted")));
+            let outcome = target.commit(Change::Lifted(vec![person.clone()]))?;
+            terminal.object("lifted", &outcome);
+            let names = match outcome.entry.map(|entry| entry.change) {
+                Some(Change::Lifted(names)) => names.iter().map(Key::as_str).collect::<Vec<_>>().join(", "),
+                _ => person.to_string(),
+            };
+            terminal.line(format_args!("{} new values of {names} are stored again", strong("lifted")));
         }
         return Ok(Exit::Passed);
     }
@@ -182,7 +187,7 @@ fn print_findings(terminal: &Terminal, found: &Findings) {
         }
     }
     for id in &found.shared_ids {
-        let line = "is forgotten only under that name; in other fields it is taken for somebody else's";
+        let line = "counts only under its full name; in other fields it is taken for somebody else's";
         terminal.line(format_args!("{} {id} {line}", strong("the id     ")));
     }
     for Place { position, more, is_doubtful, event_type, within, person, field, .. } in

@@ -5,34 +5,51 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::Book;
 use crate::names::Key;
 
-/// Those who bear one name, each with all spellings of their full name.
+/// Those who bear one name: the shortest spelling of each one's full name, with all spellings that were seen.
 type Persons = BTreeMap<Key, BTreeSet<Key>>;
 
 /// The persons who bear each of the given names.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(super) struct Bearers {
-    /// Those who have values in events.
+    given: BTreeSet<Key>,
+    /// Each full name that a given one may be short for, with that given name and the full name's shortest spelling.
+    candidates: BTreeMap<Key, (Key, Key)>,
+    /// Those who have values under the given name.
     owners: BTreeMap<Key, Persons>,
-    /// Those whom an event or a request only names. They count for a number, and for a name without an owner.
+    /// Those whose full name occurs at all.
     mentioned: BTreeMap<Key, Persons>,
 }
 
 impl Bearers {
-    /// Notes who bears the `given` names among the names of a value's person. Without a fuller name, it is that name itself.
-    pub(super) fn note_owner(&mut self, book: &Book, given: &BTreeSet<Key>, about: &[Key]) {
-        for name in about.iter().filter(|name| given.contains(*name)) {
-            let mut persons = persons_among(book, name, about);
-            if persons.is_empty() {
-                persons.push((name.clone(), vec![name.clone()]));
+    pub(super) fn new(book: &Book, given: &BTreeSet<Key>) -> Self {
+        let mut candidates = BTreeMap::new();
+        for name in given {
+            for spellings in book.rules().map(|rule| rule.full_names(name.as_str())) {
+                let Some(shortest) = spellings.last().cloned() else { continue };
+                candidates.extend(spellings.into_iter().map(|full| (full, (name.clone(), shortest.clone()))));
             }
-            note(&mut self.owners, name, persons);
+        }
+        Self { given: given.clone(), candidates, owners: BTreeMap::new(), mentioned: BTreeMap::new() }
+    }
+
+    /// Notes the names of a value's person. A given name without a fuller one is borne by a person of just that name.
+    pub(super) fn note_owner(&mut self, about: &[Key]) {
+        for name in about.iter().filter(|name| self.given.contains(*name)) {
+            let candidates = about.iter().filter_map(|full| Some((full, self.candidates.get(full)?)));
+            let mut fuller = candidates.filter(|(_, (given, _))| given == name).peekable();
+            if fuller.peek().is_none() {
+                note(&mut self.owners, name, name, name);
+            }
+            for (full, (_, person)) in fuller {
+                note(&mut self.owners, name, person, full);
+            }
         }
     }
 
-    /// Notes the full names of the `given` ones that are in `about`.
-    pub(super) fn note_mention(&mut self, book: &Book, given: &BTreeSet<Key>, about: &[Key]) {
-        for name in about.iter().filter(|name| given.contains(*name)) {
-            note(&mut self.mentioned, name, persons_among(book, name, about));
+    /// Notes the names of somebody whom an event or a request is about.
+    pub(super) fn note_mention(&mut self, about: &[Key]) {
+        for (full, (given, person)) in about.iter().filter_map(|full| Some((full, self.candidates.get(full)?))) {
+            note(&mut self.mentioned, given, person, full);
         }
     }
 
@@ -41,57 +58,50 @@ impl Bearers {
         self.mentioned.contains_key(name)
     }
 
-    fn by_name(&self) -> BTreeMap<Key, Persons> {
-        let mut all = self.owners.clone();
-        for (name, mentioned) in
-            self.mentioned.iter().filter(|(name, _)| is_number(name) || !self.owners.contains_key(*name))
-        {
-            all.entry(name.clone()).or_default().extend(mentioned.clone());
-        }
-        all
-    }
-
-    /// The `given` names, with the full names that they certainly mean. A number is left out if another kind of person may
+    /// The given names, with the full names that they certainly mean. A number is left out if another kind of person may
     /// get it too: were `7` forgotten with `customer-7`, the values of a later `driver-7` would not be stored.
-    pub(super) fn resolve(&self, book: &Book, given: &BTreeSet<Key>) -> BTreeSet<Key> {
-        let mut names = given.clone();
-        for (name, bearers) in self.by_name().iter().filter(|(name, bearers)| !is_ambiguous(book, given, name, bearers))
-        {
+    pub(super) fn resolve(&self, book: &Book) -> BTreeSet<Key> {
+        let mut names = self.given.clone();
+        for (name, bearers) in self.by_name().iter().filter(|(name, bearers)| !self.is_ambiguous(book, name, bearers)) {
             names.extend(bearers.values().flatten().cloned());
-            let mut possible = book.rules().filter_map(|rule| rule.full_names(name.as_str()).pop());
-            if is_number(name) && !bearers.contains_key(name) && possible.any(|person| !bearers.contains_key(&person)) {
+            let mut possible = self.candidates.values().filter(|(given, _)| given == name);
+            if is_number(name) && !bearers.contains_key(name) && possible.any(|(_, it)| !bearers.contains_key(it)) {
                 names.remove(name);
             }
         }
         names
     }
 
-    /// The names of the persons who share one of the `given` names, unless all of them are given.
-    pub(super) fn namesakes(&self, book: &Book, given: &BTreeSet<Key>) -> BTreeSet<Key> {
-        let ambiguous = self.by_name().into_iter().filter(|(name, bearers)| is_ambiguous(book, given, name, bearers));
+    /// The names of the persons who share a given name, unless all of them are given.
+    pub(super) fn namesakes(&self, book: &Book) -> BTreeSet<Key> {
+        let ambiguous = self.by_name().into_iter().filter(|(name, bearers)| self.is_ambiguous(book, name, bearers));
         ambiguous.flat_map(|(_, bearers)| bearers.into_values().flatten()).collect()
     }
-}
 
-/// The persons in `about` whose id is `name`: the shortest spelling of each, and all spellings.
-fn persons_among(book: &Book, name: &Key, about: &[Key]) -> Vec<(Key, Vec<Key>)> {
-    let by_rule = book.rules().map(|rule| rule.full_names(name.as_str()));
-    let fitting = by_rule.filter(|spellings| spellings.iter().all(|it| about.contains(it)));
-    fitting.filter_map(|spellings| Some((spellings.last()?.clone(), spellings))).collect()
-}
-
-fn note(bearers: &mut BTreeMap<Key, Persons>, name: &Key, persons: Vec<(Key, Vec<Key>)>) {
-    for (person, spellings) in persons {
-        bearers.entry(name.clone()).or_default().entry(person).or_default().extend(spellings);
+    /// The owners. Those who are only mentioned count if there is none, and for a number that is no key of an owner.
+    fn by_name(&self) -> BTreeMap<Key, Persons> {
+        let mut all = self.owners.clone();
+        for (name, mentioned) in &self.mentioned {
+            if self.owners.get(name).is_none_or(|owners| is_number(name) && !owners.contains_key(name)) {
+                let persons = all.entry(name.clone()).or_default();
+                for (person, spellings) in mentioned {
+                    persons.entry(person.clone()).or_default().extend(spellings.iter().cloned());
+                }
+            }
+        }
+        all
     }
+
+    fn is_ambiguous(&self, book: &Book, name: &Key, bearers: &Persons) -> bool {
+        !book.has_kind(name) && bearers.len() > 1 && bearers.values().any(|names| names.is_disjoint(&self.given))
+    }
+}
+
+fn note(bearers: &mut BTreeMap<Key, Persons>, given: &Key, person: &Key, spelling: &Key) {
+    bearers.entry(given.clone()).or_default().entry(person.clone()).or_default().insert(spelling.clone());
 }
 
 /// Each kind of person may be counted by itself, so a number says least about who is meant.
-fn is_number(name: &Key) -> bool {
+pub(super) fn is_number(name: &Key) -> bool {
     name.as_str().bytes().all(|byte| byte.is_ascii_digit())
-}
-
-/// Whether a name may mean several persons, not all of whom are given.
-fn is_ambiguous(book: &Book, given: &BTreeSet<Key>, name: &Key, bearers: &Persons) -> bool {
-    !book.has_kind(name) && bearers.len() > 1 && bearers.values().any(|spellings| spellings.is_disjoint(given))
 }

@@ -8,7 +8,7 @@ use std::{
     sync::Arc,
 };
 
-use super::{Change, Rule, Salts, annex, copies, fields, parts};
+use super::{Change, Rule, Salts, annex, bearers::is_number, copies, fields, parts};
 use crate::{
     bookkeeping::REQUEST_ANSWERED,
     event::{Event, NewEvent},
@@ -108,7 +108,7 @@ impl Book {
             )),
             Change::Forgotten(_) | Change::NewLog => Ok(()),
             Change::Lifted(persons) => match persons.iter().find(|person| !self.persons.contains_key(*person)) {
-                Some(person) => Err(format!("{person} was never forgotten; check the name")),
+                Some(person) => Err(self.refusal_to_lift(person)),
                 None => Ok(()),
             },
         }
@@ -127,16 +127,26 @@ impl Book {
         Change::Lifted(if names.is_empty() { vec![person.clone()] } else { names.into_iter().collect() })
     }
 
-    /// The forgotten persons whom a bare id means: those who were forgotten in one event with it, or else the only one.
+    /// The forgotten persons whom a bare id means: the only one, or else those who were forgotten in one event with it.
     fn forgotten_with_id(&self, id: &Key) -> Vec<Key> {
         let forgotten = |rule: &Rule| rule.full_names(id.as_str()).into_iter().rfind(|name| self.is_forgotten(name));
         let mut persons: BTreeSet<Key> = self.rules().filter_map(forgotten).collect();
-        if self.is_forgotten(id) && !self.has_one_kind() {
-            persons.retain(|person| self.persons[person].at == self.persons[id].at);
-        } else if persons.len() > 1 {
-            persons.clear();
+        // Among several kinds, a number that is forgotten itself may be anybody's.
+        if persons.len() > 1 || (is_number(id) && self.is_forgotten(id) && !self.has_one_kind()) {
+            persons.retain(|person| self.is_forgotten(id) && self.persons[person].at == self.persons[id].at);
         }
         persons.into_iter().collect()
+    }
+
+    /// Why a name that was never forgotten cannot be lifted.
+    fn refusal_to_lift(&self, name: &Key) -> String {
+        let full_names: BTreeSet<Key> = self.rules().flat_map(|rule| rule.full_names(name.as_str())).collect();
+        let known: Vec<&str> = full_names.iter().filter(|it| self.persons.contains_key(*it)).map(Key::as_str).collect();
+        if known.is_empty() {
+            format!("{name} was never forgotten; check the name")
+        } else {
+            format!("{name} was forgotten as {}; give the full name", known.join(", "))
+        }
     }
 
     /// The other spellings of a full name, its id, and the names that it has in other fields, such as `sender-user-7`.

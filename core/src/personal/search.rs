@@ -124,7 +124,8 @@ impl Search {
         let types: BTreeSet<EventType> = book.types();
         let next_query = (!types.is_empty()).then(|| Query { types: types.into_iter().collect(), ..Query::default() });
         let findings = Findings { unknown: persons.clone(), ..Findings::default() };
-        let (values, uncovered, shared, correlations, doubtful, bearers, text_matches) = Default::default();
+        let (values, uncovered, shared, correlations, doubtful, text_matches) = Default::default();
+        let bearers = Bearers::new(&book, &persons);
         let links = Links::new(&persons);
         Self {
             book,
@@ -175,7 +176,7 @@ impl Search {
 
     /// A new search with the full name for each short one, if it lacks some. Values may be stored under only that name.
     fn with_full_names(&self) -> Option<Self> {
-        let names = self.bearers.resolve(&self.book, &self.persons);
+        let names = self.bearers.resolve(&self.book);
         (names != self.persons).then(|| {
             let mut again = Self::new(self.book.clone(), &Vec::from_iter(names));
             again.findings.full_names = &self.findings.full_names | &(&again.persons - &self.persons);
@@ -186,7 +187,7 @@ impl Search {
 
     /// What it has found.
     pub fn findings(mut self) -> Findings {
-        self.findings.namesakes = self.bearers.namesakes(&self.book, &self.persons);
+        self.findings.namesakes = self.bearers.namesakes(&self.book);
         let Findings { unknown, full_names, .. } = &mut self.findings;
         unknown.retain(|name| !full_names.contains(name) && !self.bearers.is_mentioned(name));
         // A doubtful copy is the person's after all if its value is long and nobody else's. The others are only reported.
@@ -218,8 +219,8 @@ impl Search {
     /// Reports the persons' values that are in clear text because their rule holds only on other keys, and keeps them.
     fn collect_uncovered(&mut self, event: &Event) {
         for UncoveredField { rule, path, persons } in self.book.uncovered_fields_of(event) {
+            self.bearers.note_mention(&persons);
             let Some(person) = persons.iter().find(|person| self.persons.contains(*person)) else { continue };
-            self.bearers.note_mention(&self.book, &self.persons, &persons);
             if !is_in_clear(event, path) {
                 continue;
             }
@@ -243,18 +244,16 @@ impl Search {
         self.findings.values += parts::values(event).filter(|value| is_theirs(value.about)).count() as u64;
         let text = event.data.as_str();
         for (field, about) in self.book.fields_of(event) {
+            self.bearers.note_mention(&about);
             let Some(person) = about.iter().find(|person| self.persons.contains(*person)) else { continue };
-            let Some(range) = fields::find(text, field) else {
-                self.bearers.note_mention(&self.book, &self.persons, &about);
-                continue;
-            };
+            let Some(range) = fields::find(text, field) else { continue };
             self.findings.unknown.retain(|unknown| !about.contains(unknown));
             self.correlations.insert(event.correlation.clone());
             self.links.add_key(&event.key, person);
             if self.findings.keys.len() < KEYS_NAMED_MAX {
                 self.findings.keys.insert(event.key.clone());
             }
-            self.bearers.note_owner(&self.book, &self.persons, &about);
+            self.bearers.note_owner(&about);
             let stays = |part: &parts::Part| part.field == field && part.value().is_some() && !is_theirs(&part.about);
             if is_in_clear(event, field) {
                 self.findings.report(Place::of(event, "the data, which is older than the declaration", person, field));
@@ -277,7 +276,7 @@ impl Search {
         if stripped.is_some() {
             self.findings.unknown.retain(|person| parts::values(original).all(|value| !value.about.contains(person)));
             for value in parts::values(original) {
-                self.bearers.note_mention(&self.book, &self.persons, value.about);
+                self.bearers.note_mention(value.about);
             }
         }
         let event = stripped.as_ref().unwrap_or(original);

@@ -176,6 +176,26 @@ fn a_short_name_is_found_in_an_event_without_personal_values() {
 }
 
 #[test]
+fn a_number_fits_a_person_who_is_only_written_in_full_and_a_repeat_is_lifted_too() {
+    let scratch = Scratch::new("forget-in-full");
+    let here = scratch.path();
+    let bus = process::bus(here);
+    let command = |code, words: &str| ends(code, here, &format!("{words} --bus {}", bus.url));
+    command(0, "personal Ordered address --about customer");
+    command(0, "personal Drove licence --about driver");
+    publish(&bus, ["ordered", "Ordered", "order-1"], r#"{"customer":"customer-20","address":"Ashlane"}"#);
+    publish(&bus, ["drove", "Drove", "trip-1"], r#"{"driver":20,"licence":"X123456"}"#);
+    assert!(command(2, "forget 20").contains("customer-20, driver-20"));
+    command(0, "forget customer-20 driver-20");
+    assert!(command(2, "forget 20 --lift").contains("20 was forgotten as customer-20, driver-20"));
+
+    publish(&bus, ["again", "Ordered", "order-2"], r#"{"customer":"A12","address":"Birchlane"}"#);
+    command(0, "forget A12");
+    command(0, "forget customer-A12");
+    assert!(command(0, "forget A12 --lift").contains("new values of A12, customer-A12 are stored again"));
+}
+
+#[test]
 fn a_store_that_is_set_back_by_hand_forgets_again() {
     let scratch = Scratch::new("forget-set-back");
     let here = scratch.path();
