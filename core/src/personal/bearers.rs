@@ -58,14 +58,13 @@ impl Bearers {
         self.mentioned.contains_key(name)
     }
 
-    /// The given names, with the full names that they certainly mean. A number is left out if another kind of person may
-    /// get it too: were `7` forgotten with `customer-7`, the values of a later `driver-7` would not be stored.
+    /// The given names, with the full names that they certainly mean. A short id is left out unless it is an owner's key:
+    /// were `7` forgotten with `customer-7`, the values of a later `driver-7` would not be stored.
     pub(super) fn resolve(&self, book: &Book) -> BTreeSet<Key> {
         let mut names = self.given.clone();
         for (name, bearers) in self.by_name().iter().filter(|(name, bearers)| !self.is_ambiguous(book, name, bearers)) {
             names.extend(bearers.values().flatten().cloned());
-            let mut possible = self.candidates.values().filter(|(given, _)| given == name);
-            if is_number(name) && !bearers.contains_key(name) && possible.any(|(_, it)| !bearers.contains_key(it)) {
+            if !book.is_unique(name) && !bearers.contains_key(name) {
                 names.remove(name);
             }
         }
@@ -78,30 +77,29 @@ impl Bearers {
         ambiguous.flat_map(|(_, bearers)| bearers.into_values().flatten()).collect()
     }
 
-    /// The owners. Those who are only mentioned count if there is none, and for a number that is no key of an owner.
+    /// The owners, and those who are only mentioned unless the name is an owner's key. A number that nobody has yet will be
+    /// given out, so it may mean each kind of person.
     fn by_name(&self) -> BTreeMap<Key, Persons> {
         let mut all = self.owners.clone();
-        for (name, mentioned) in &self.mentioned {
-            if self.owners.get(name).is_none_or(|owners| is_number(name) && !owners.contains_key(name)) {
-                let persons = all.entry(name.clone()).or_default();
-                for (person, spellings) in mentioned {
-                    persons.entry(person.clone()).or_default().extend(spellings.iter().cloned());
-                }
+        for (full, (given, person)) in &self.candidates {
+            let (owners, mentioned) = (self.owners.get(given), self.mentioned.get(given));
+            let counts = match mentioned {
+                _ if owners.is_some_and(|owners| owners.contains_key(given)) => false,
+                Some(mentioned) => mentioned.get(person).is_some_and(|spellings| spellings.contains(full)),
+                None => given.as_str().bytes().all(|byte| byte.is_ascii_digit()),
+            };
+            if counts {
+                note(&mut all, given, person, full);
             }
         }
         all
     }
 
     fn is_ambiguous(&self, book: &Book, name: &Key, bearers: &Persons) -> bool {
-        !book.has_kind(name) && bearers.len() > 1 && bearers.values().any(|names| names.is_disjoint(&self.given))
+        !book.is_unique(name) && bearers.len() > 1 && bearers.values().any(|names| names.is_disjoint(&self.given))
     }
 }
 
 fn note(bearers: &mut BTreeMap<Key, Persons>, given: &Key, person: &Key, spelling: &Key) {
     bearers.entry(given.clone()).or_default().entry(person.clone()).or_default().insert(spelling.clone());
-}
-
-/// Each kind of person may be counted by itself, so a number says least about who is meant.
-pub(super) fn is_number(name: &Key) -> bool {
-    name.as_str().bytes().all(|byte| byte.is_ascii_digit())
 }

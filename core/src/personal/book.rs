@@ -8,7 +8,7 @@ use std::{
     sync::Arc,
 };
 
-use super::{Change, Rule, Salts, annex, bearers::is_number, copies, fields, parts};
+use super::{Change, Rule, Salts, annex, copies, fields, parts};
 use crate::{
     bookkeeping::REQUEST_ANSWERED,
     event::{Event, NewEvent},
@@ -114,71 +114,14 @@ impl Book {
         }
     }
 
-    /// The change that lifts the forgetting of a person, under all names that they are forgotten by.
-    pub fn lifting(&self, person: &Key) -> Change {
-        let (mut names, mut unvisited) = (BTreeSet::new(), self.forgotten_with_id(person));
-        names.extend(unvisited.iter().cloned());
-        names.extend(self.is_forgotten(person).then(|| person.clone()));
-        unvisited.push(person.clone());
-        while let Some(name) = unvisited.pop() {
-            let others = self.other_names(&name).into_iter().filter(|other| self.is_forgotten(other));
-            unvisited.extend(others.filter(|other| names.insert(other.clone())));
-        }
-        Change::Lifted(if names.is_empty() { vec![person.clone()] } else { names.into_iter().collect() })
-    }
-
-    /// The forgotten persons whom a bare id means: the only one, or else those who were forgotten in one event with it.
-    fn forgotten_with_id(&self, id: &Key) -> Vec<Key> {
-        let forgotten = |rule: &Rule| rule.full_names(id.as_str()).into_iter().rfind(|name| self.is_forgotten(name));
-        let mut persons: BTreeSet<Key> = self.rules().filter_map(forgotten).collect();
-        // Among several kinds, a number that is forgotten itself may be anybody's.
-        if persons.len() > 1 || (is_number(id) && self.is_forgotten(id) && !self.has_one_kind()) {
-            persons.retain(|person| self.is_forgotten(id) && self.persons[person].at == self.persons[id].at);
-        }
-        persons.into_iter().collect()
-    }
-
-    /// Why a name that was never forgotten cannot be lifted.
-    fn refusal_to_lift(&self, name: &Key) -> String {
-        let full_names: BTreeSet<Key> = self.rules().flat_map(|rule| rule.full_names(name.as_str())).collect();
-        let known: Vec<&str> = full_names.iter().filter(|it| self.persons.contains_key(*it)).map(Key::as_str).collect();
-        if known.is_empty() {
-            format!("{name} was never forgotten; check the name")
-        } else {
-            format!("{name} was forgotten as {}; give the full name", known.join(", "))
-        }
-    }
-
-    /// The other spellings of a full name, its id, and the names that it has in other fields, such as `sender-user-7`.
-    fn other_names(&self, name: &Key) -> Vec<Key> {
-        let mut names = Vec::new();
-        // Among several kinds, a forgotten id may be somebody else's.
-        let owns_id = self.has_one_kind() || self.is_forgotten(name);
-        for rule in self.rules() {
-            for id in rule.ids_in(name.as_str()) {
-                names.extend(rule.full_names(id));
-                names.extend(Key::new(id).ok().filter(|_| owns_id));
-            }
-            if self.has_kind(name) {
-                names.extend(rule.full_names(name.as_str()));
-            }
-        }
-        names
-    }
-
     /// Whether new values under this name are not stored.
     pub fn is_forgotten(&self, name: &Key) -> bool {
         self.persons.get(name).is_some_and(|it| !it.is_lifted)
     }
 
-    fn has_one_kind(&self) -> bool {
-        self.rules().filter_map(|rule| rule.person_kinds().pop()).collect::<BTreeSet<_>>().len() == 1
-    }
-
-    /// Whether a name begins with a word and a hyphen, as `user-7` does. That is the same person in any field.
-    pub(super) fn has_kind(&self, name: &Key) -> bool {
-        let is_word = |text: &str| !text.is_empty() && text.chars().all(char::is_alphabetic);
-        self.is_person(name) || name.as_str().split_once('-').is_some_and(|(kind, _)| is_word(kind))
+    /// Where this name was last forgotten, even if that is lifted.
+    pub(super) fn forgotten_at(&self, name: &Key) -> Option<Position> {
+        self.persons.get(name).map(|it| it.at)
     }
 
     /// Whether no field is personal.
@@ -226,17 +169,6 @@ impl Book {
         persons.filter(|person| !copies::is_handle(person))
     }
 
-    /// How many persons are [forgotten](Self::forgotten). `7` and `user-7` are one.
-    pub fn count_forgotten(&self) -> u64 {
-        let names: BTreeSet<&str> = self.forgotten().map(Key::as_str).collect();
-        // A person counts under the shortest of their names.
-        let has_shorter = |name: &str, rule: &Rule| {
-            let is_shorter = |other: &str| other.len() < name.len() && names.contains(other);
-            rule.ids_in(name).any(|id| is_shorter(id) || rule.full_names(id).iter().any(|it| is_shorter(it.as_str())))
-        };
-        names.iter().filter(|name| !self.rules().any(|rule| has_shorter(name, rule))).count() as u64
-    }
-
     /// The persons of an event's declared fields.
     #[doc(hidden)]
     pub fn persons_of(&self, event: &Event) -> impl Iterator<Item = Key> {
@@ -275,7 +207,11 @@ impl Book {
         let mut sources = Vec::from_iter(handled.cloned());
         for event in batch {
             if event.event_type.as_str() == REQUEST_ANSWERED {
-                let about = if self.is_empty() { BTreeSet::new() } else { &persons | &self.persons_of_request(event) };
+                let mut about = BTreeSet::new();
+                if !self.is_empty() {
+                    about = &persons | &self.persons_of_request(event);
+                    about.extend(self.forgotten_caller(event));
+                }
                 if let Some(separated) = annex::separated(event, about, salts) {
                     *event = Arc::new(self.hidden(&separated).unwrap_or(separated));
                 }
@@ -320,9 +256,33 @@ impl Book {
     pub(super) fn persons_of_request(&self, answer: &Event) -> BTreeSet<Key> {
         let matches = copies::match_rules(answer, self.rules());
         let is_unnamed = matches.iter().any(|it| it.persons.is_empty() && !it.fields.is_empty());
-        let caller = fields::get(answer.data.as_str(), "request.caller").and_then(|it| serde_json::from_str(it).ok());
-        let read = keys_read(answer).chain(caller).filter(|key| is_unnamed || self.is_person(key));
+        let read = keys_read(answer).chain(caller_of(answer)).filter(|key| is_unnamed || self.is_person(key));
         matches.into_iter().flat_map(|it| it.persons).chain(read).collect()
+    }
+
+    /// Who the short id of a cached request's caller may be, if the request has a personal field and names nobody for it.
+    pub(super) fn full_names_of_caller(&self, answer: &Event) -> BTreeSet<Key> {
+        let Some(caller) = caller_of(answer).filter(|it| !self.is_unique(it)) else { return BTreeSet::new() };
+        let matches = copies::match_rules(answer, self.rules());
+        let is_named = |field: &&str| matches.iter().any(|it| !it.persons.is_empty() && it.fields.contains(field));
+        let unnamed: Vec<&Rule> = self
+            .rules()
+            .zip(&matches)
+            .filter(|(_, it)| !it.fields.iter().all(is_named))
+            .map(|(rule, _)| rule)
+            .collect();
+        // A rule about keys does not tell the kind of person.
+        let may_be_any = unnamed.iter().any(|rule| rule.about.is_none());
+        let rules = if may_be_any { self.rules().collect() } else { unnamed };
+        rules.into_iter().filter_map(|rule| rule.full_names(caller.as_str()).pop()).collect()
+    }
+
+    /// The caller of a cached request, if all whom it may be are forgotten.
+    fn forgotten_caller(&self, answer: &Event) -> BTreeSet<Key> {
+        let may_be_forgotten =
+            caller_of(answer).is_some_and(|id| self.full_names(&id).any(|it| self.is_forgotten(&it)));
+        let names = if may_be_forgotten { self.full_names_of_caller(answer) } else { BTreeSet::new() };
+        if names.iter().all(|name| self.is_forgotten(name)) { names } else { BTreeSet::new() }
     }
 
     /// Why an event cannot be stored, if it has personal fields but the person whom they are about cannot be read.
@@ -339,11 +299,6 @@ impl Book {
         self.rules()
             .filter(|rule| rule.applies_to(event_type, event.key.as_str()) && has_field_of(rule))
             .find_map(|rule| rule.named_in(data).err())
-    }
-
-    /// Whether a key is named like the persons of some rule.
-    pub(crate) fn is_person(&self, key: &Key) -> bool {
-        self.rules().any(|rule| rule.ids_in(key.as_str()).next().is_some())
     }
 
     /// The events that are sent to instances, in the order of the log: the declarations and the latest forgetting.
@@ -399,6 +354,10 @@ impl<'a> Extend<&'a Arc<Event>> for Book {
             self.apply(event);
         }
     }
+}
+
+fn caller_of(answer: &Event) -> Option<Key> {
+    serde_json::from_str(fields::get(answer.data.as_str(), "request.caller")?).ok()
 }
 
 /// The keys that a recorded request has read.

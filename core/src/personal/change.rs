@@ -20,6 +20,10 @@ const LIFTED: &str = "$ForgettingLifted";
 /// A handle that no value is about.
 const NEW_LOG: &str = "$copy/new-log";
 
+/// The prefix of a *hint*: a handle that no value is about, and that tells read models the id by which a person was forgotten.
+/// An event lists that id beside it, for programs that follow the log. Dacapo deletes nothing under the id.
+const HINT: &str = "$copy/$id/";
+
 /// Which fields of a type of events are personal, and whose they are.
 ///
 /// ```
@@ -164,11 +168,15 @@ impl Rule {
         self.person_kinds().into_iter().filter_map(move |kind| id_in(name, kind))
     }
 
+    /// Whether a name begins with its kind of person.
+    pub(super) fn is_full_name(&self, name: &Key) -> bool {
+        self.ids_in(name.as_str()).next().is_some()
+    }
+
     /// Whether a name may be short for a full one under these rules, as `7` is for `user-7`.
     #[doc(hidden)]
     pub fn may_be_short(rules: &[Self], name: &Key) -> bool {
-        let is_full = rules.iter().any(|rule| rule.ids_in(name.as_str()).next().is_some());
-        !is_full && rules.iter().any(|rule| rule.about.is_some())
+        rules.iter().any(|rule| rule.about.is_some()) && !rules.iter().any(|rule| rule.is_full_name(name))
     }
 
     /// The names of the persons whom this event is about.
@@ -213,6 +221,17 @@ fn id_in<'a>(name: &'a str, kind: &str) -> Option<&'a str> {
     name.strip_prefix(kind)?.strip_prefix('-')
 }
 
+/// The hint of an id; none if that is too long for one.
+pub(super) fn hint_of(id: &Key) -> Option<Key> {
+    Key::new(format!("{HINT}{id}")).ok()
+}
+
+/// The id in a hint.
+#[doc(hidden)]
+pub fn hinted_id(name: &Key) -> Option<Key> {
+    Key::new(name.as_str().strip_prefix(HINT)?).ok()
+}
+
 /// What an event on the key `$personal` says.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(from = "StoredChange", into = "StoredChange")]
@@ -228,7 +247,7 @@ pub enum Change {
     NewLog,
 }
 
-/// A change as logs and lists store it. A new log is the forgetting of [`NEW_LOG`].
+/// A change as logs and lists store it. A new log is the forgetting of [`NEW_LOG`], and a [`HINT`] is followed by its id.
 #[derive(Serialize, Deserialize)]
 #[serde(rename = "Change", rename_all = "snake_case")]
 enum StoredChange {
@@ -242,7 +261,10 @@ impl From<StoredChange> for Change {
         match stored {
             StoredChange::Declared(rule) => Self::Declared(rule),
             StoredChange::Forgotten(names) if matches!(&names[..], [name] if name.as_str() == NEW_LOG) => Self::NewLog,
-            StoredChange::Forgotten(persons) => Self::Forgotten(persons),
+            StoredChange::Forgotten(mut names) => {
+                names.dedup_by(|next, name| hinted_id(name).as_ref() == Some(next));
+                Self::Forgotten(names)
+            }
             StoredChange::Lifted(persons) => Self::Lifted(persons),
         }
     }
@@ -252,7 +274,10 @@ impl From<Change> for StoredChange {
     fn from(change: Change) -> Self {
         match change {
             Change::Declared(rule) => Self::Declared(rule),
-            Change::Forgotten(_) | Change::NewLog => Self::Forgotten(change.forgotten_names()),
+            Change::Forgotten(_) | Change::NewLog => {
+                let with_id = |name: Key| [Some(name.clone()), hinted_id(&name)];
+                Self::Forgotten(change.forgotten_names().into_iter().flat_map(with_id).flatten().collect())
+            }
             Change::Lifted(persons) => Self::Lifted(persons),
         }
     }
@@ -341,5 +366,13 @@ mod tests {
         let SystemEvent { key, event_type, data, .. } = Change::NewLog.event(None);
         assert_eq!((event_type.as_str(), data.as_str()), ("$Forgotten", r#"{"forgotten":["$copy/new-log"]}"#));
         assert_eq!(Change::read(&key, &event_type, &data), Some(Change::NewLog));
+    }
+
+    #[test]
+    fn the_id_of_a_hint_is_listed_but_not_forgotten() {
+        let change = Change::Forgotten(vec![Key::of("user-7"), Key::of("$copy/$id/7"), Key::of("8")]);
+        let SystemEvent { key, event_type, data, .. } = change.event(None);
+        assert_eq!(data.as_str(), r#"{"forgotten":["user-7","$copy/$id/7","7","8"]}"#);
+        assert_eq!(Change::read(&key, &event_type, &data), Some(change));
     }
 }

@@ -15,6 +15,7 @@
 //! | removes what is left of deleted values | [`Store::clean`](crate::store::Store::clean) |
 
 mod affected;
+mod aliases;
 pub mod annex;
 mod bearers;
 mod book;
@@ -32,6 +33,8 @@ mod words;
 #[doc(hidden)]
 pub use affected::{ALL_VALUES, AffectedKeys};
 pub use book::Book;
+#[doc(hidden)]
+pub use change::hinted_id;
 pub use change::{Change, Rule};
 pub use copies::{is_handle, record_key_of};
 pub use expiry::{Expiry, Retention};

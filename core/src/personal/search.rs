@@ -12,6 +12,7 @@ use super::{
     Book, Change, KEY, Rule,
     bearers::Bearers,
     book::UncoveredField,
+    change::hint_of,
     copies, fields,
     linked_calls::LinkedCalls,
     links::Links,
@@ -75,7 +76,7 @@ pub struct Findings {
     /// The full names of the persons who were given by a short one, such as `user-7` for `7`. They are forgotten too.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub full_names: BTreeSet<Key>,
-    /// The given numbers that are forgotten only under their full names, since another kind of person may get them too.
+    /// The given ids that are forgotten only under their full names, since another kind of person may get them too.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub shared_ids: BTreeSet<Key>,
     /// The persons of whom no event has a declared field.
@@ -181,6 +182,8 @@ impl Search {
             let mut again = Self::new(self.book.clone(), &Vec::from_iter(names));
             again.findings.full_names = &self.findings.full_names | &(&again.persons - &self.persons);
             again.findings.shared_ids = &self.findings.shared_ids | &(&self.persons - &again.persons);
+            let unseen = again.findings.shared_ids.intersection(&self.findings.unknown);
+            again.findings.unknown.extend(unseen.filter(|id| !self.bearers.is_mentioned(id)).cloned());
             again
         })
     }
@@ -189,7 +192,10 @@ impl Search {
     pub fn findings(mut self) -> Findings {
         self.findings.namesakes = self.bearers.namesakes(&self.book);
         let Findings { unknown, full_names, .. } = &mut self.findings;
-        unknown.retain(|name| !full_names.contains(name) && !self.bearers.is_mentioned(name));
+        let seen = &*full_names - &*unknown;
+        let is_id =
+            |name: &Key| self.bearers.is_mentioned(name) || self.book.full_names(name).any(|it| seen.contains(&it));
+        unknown.retain(|name| !full_names.contains(name) && !is_id(name));
         // A doubtful copy is the person's after all if its value is long and nobody else's. The others are only reported.
         let is_distinctive = |value: &String| value.len() >= DISTINCTIVE_BYTES && !self.shared.contains(value);
         let theirs = self.doubtful.iter().filter(|(_, value, _)| is_distinctive(value));
@@ -225,6 +231,7 @@ impl Search {
                 continue;
             }
             self.findings.unknown.retain(|unknown| !persons.contains(unknown));
+            self.bearers.note_owner(&persons);
             let within = format!("the data on the key {}, which no declaration covers", event.key);
             self.findings.report(Place::of(event, &within, person, path));
             let text = event.data.as_str();
@@ -335,15 +342,18 @@ impl Search {
         if event.event_type.as_str() != REQUEST_ANSWERED {
             return;
         }
-        let Some(person) = self.book.persons_of_request(event).into_iter().find(|it| self.persons.contains(it)) else {
-            return;
-        };
+        let (named, callers) = (self.book.persons_of_request(event), self.book.full_names_of_caller(event));
+        let Some(person) = named.iter().chain(&callers).find(|it| self.persons.contains(*it)) else { return };
+        if !named.contains(person) && !callers.is_subset(&self.persons) {
+            let place = Place::of(event, "a request of a caller with that id", person, "anything");
+            return self.findings.report(Place { is_doubtful: true, ..place });
+        }
         let handle = parts::values(event).flat_map(|value| value.about).find(|key| copies::is_handle(key));
         for field in copies::match_rules(event, self.book.rules()).into_iter().flat_map(|it| it.fields) {
-            self.findings.unknown.remove(&person);
+            self.findings.unknown.remove(person);
             match handle {
                 Some(handle) => drop(self.findings.copies.insert(handle.clone())),
-                None => self.findings.report(Place::of(event, within, &person, field)),
+                None => self.findings.report(Place::of(event, within, person, field)),
             }
         }
     }
@@ -412,8 +422,9 @@ impl Findings {
     /// The changes that forget these persons, under their full names too, and the copies. Usually that is one. Otherwise commit
     /// them in this order, since a further search needs the persons' values.
     pub fn forgettings(&self, persons: &[Key]) -> Vec<Change> {
-        let persons = persons.iter().filter(|name| !self.shared_ids.contains(*name));
-        let names: Vec<Key> = self.copies.iter().chain(&self.full_names).chain(persons).cloned().collect();
+        let given =
+            persons.iter().filter_map(|it| if self.shared_ids.contains(it) { hint_of(it) } else { Some(it.clone()) });
+        let names: Vec<Key> = self.copies.iter().chain(&self.full_names).cloned().chain(given).collect();
         names.rchunks(PERSONS_AT_ONCE_MAX).rev().map(|some| Change::Forgotten(some.to_vec())).collect()
     }
 

@@ -2,7 +2,7 @@
 
 use std::{fs, os::unix::fs::PermissionsExt as _};
 
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::{holders, publish};
 use crate::support::{Scratch, ends, http, process};
@@ -68,131 +68,30 @@ fn a_name_of_two_persons_is_refused_and_a_cached_page_is_sent_anew() {
 }
 
 #[test]
-fn a_short_name_is_forgotten_and_lifted_together_with_its_full_name() {
-    let scratch = Scratch::new("forget-short-name");
+fn a_refused_request_goes_with_the_full_name_of_its_caller() {
+    let scratch = Scratch::new("forget-caller");
     let here = scratch.path();
+    fs::write(here.join("parcels.lua"), PARCELS).expect("can be written");
     let bus = process::bus(here);
-    let command = |words: &str| ends(0, here, &format!("{words} --bus {}", bus.url));
-    command("personal Named name");
-    command("personal Ordered address --about user");
-    // Returns whether the store has kept each of the three values.
-    let are_kept =
-        |round: u8| ["Lovelace", "Elmrow", "Oakway"].map(|value| !holders(here, &format!("{value}{round}")).is_empty());
-    let write = |round: u8| {
-        let events = [
-            ("Named", "user-7", json!({ "name": format!("Lovelace{round}") })),
-            ("Ordered", "order-1", json!({ "user": 7, "address": format!("Elmrow{round}") })),
-            ("Ordered", "order-2", json!({ "user": "user-7", "address": format!("Oakway{round}") })),
-        ];
-        for (event_type, key, data) in events {
-            publish(&bus, [&format!("{key}-{round}"), event_type, key], &data.to_string());
-        }
+    let service = process::service(here, &bus, "parcels.lua", &["--state", "memory"]);
+    service.until("GET", "/readyz", |status, _| status == 200);
+    publish(&bus, ["a", "Created", "own"], r#"{"recipient":7,"address":"Ash Lane"}"#);
+    publish(&bus, ["b", "Created", "other"], r#"{"recipient":9,"address":"Elm Row"}"#);
+    ends(0, here, &format!("personal Named name --bus {}", bus.url));
+    let send = |caller: u8, field: &str, value: &str| {
+        let headers = [format!("Caller: {caller}"), format!("Idempotency-Key: {}", &value[..2])];
+        let body = json!({ field: value }).to_string();
+        let headers = [&headers[0], &headers[1], "Content-Type: application/json"];
+        assert_eq!(http::request(&service.http, "POST /other", &headers, &body).status, 409);
     };
-
-    write(0);
-    assert!(command("forget 7").contains("full name user-7"));
-    assert_eq!(are_kept(0), [false; 3]);
-    let told = bus.ask("GET", "/v1/events?type=$Forgotten", "").1.to_string();
-    assert!(told.contains(r#"["user-7","7"]"#), "read models get the full name: {told}");
-
-    assert!(command("personal").contains("1 person is forgotten"));
-
-    for (round, name) in [(1, "7"), (3, "user-7")] {
-        command("forget user-7");
-        command(&format!("forget {name} --lift"));
-        write(round);
-        assert_eq!(are_kept(round), [true; 3], "after {name} is lifted");
-        assert_eq!(bus.ask("POST", "/v1/forgotten", r#"{"persons":["7"]}"#).0, 200);
-        write(round + 1);
-        assert_eq!([are_kept(round), are_kept(round + 1)], [[false; 3]; 2]);
-    }
-
-    command("forget 7 --lift");
-    write(5);
-    command("forget 7 --no-search");
-    assert_eq!(are_kept(5), [false; 3]);
-}
-
-#[test]
-fn a_person_in_several_roles_is_forgotten_and_no_namesake_is_lifted() {
-    let scratch = Scratch::new("forget-roles");
-    let here = scratch.path();
-    let bus = process::bus(here);
-    let command = |code, words: &str| ends(code, here, &format!("{words} --bus {}", bus.url));
-    let write = |kind: &str, id: Value, text: &str| {
-        let data = json!({ kind: id, "text": format!("{text} Lane") }).to_string();
-        publish(&bus, [text, &format!("By{kind}"), "depot"], &data);
-    };
-    let is_kept = |text: &str| !holders(here, text).is_empty();
-    command(0, "personal Named text");
-    for kind in ["business", "sender", "driver"] {
-        command(0, &format!("personal By{kind} text --about {kind}"));
-    }
-    publish(&bus, ["named", "Named", "business-7"], r#"{"text":"Ash Lane"}"#);
-    write("business", json!(7), "Birch");
-    write("sender", json!("business-7"), "Cedar");
-    command(0, "forget 7");
-    assert_eq!(["Ash Lane", "Birch Lane", "Cedar Lane"].map(is_kept), [false; 3]);
-    write("business", json!(7), "Larch");
-    write("driver", json!(7), "Maple");
-    assert_eq!(["Larch Lane", "Maple Lane"].map(is_kept), [false, true], "a later driver is somebody else");
-    assert!(command(2, "forget 7 --no-search").contains("a name fits several persons"));
-    command(0, "forget business-7 --no-search");
-    assert!(command(0, "personal").contains("1 person is forgotten"));
-
-    assert!(command(2, "forget driver-7 --lift").contains("never forgotten"));
-    command(0, "forget 7 --lift");
-    command(0, "forget driver-7 --no-search");
-    write("business", json!(7), "Elm");
-    write("sender", json!("business-7"), "Fir");
-    write("driver", json!(7), "Hazel");
-    assert_eq!(["Elm Lane", "Fir Lane", "Hazel Lane"].map(is_kept), [true, true, false]);
-
-    command(0, "forget business-7");
-    assert_eq!(["Elm Lane", "Fir Lane"].map(is_kept), [false; 2]);
-}
-
-#[test]
-fn a_short_name_is_found_in_an_event_without_personal_values() {
-    let scratch = Scratch::new("forget-mention");
-    let here = scratch.path();
-    let bus = process::bus(here);
-    let command = |words: &str| ends(0, here, &format!("{words} --bus {}", bus.url));
-    command("personal Named name");
-    command("personal Ordered address --about user");
-    publish(&bus, ["named", "Named", "user-7"], r#"{"name":"Lovelace"}"#);
-    publish(&bus, ["ordered", "Ordered", "order-1"], r#"{"user":7}"#);
-    command("forget 7");
-    assert!(holders(here, "Lovelace").is_empty());
-
-    assert_eq!(bus.ask("POST", "/v1/forgotten", r#"{"persons":["8"],"search":false}"#).0, 200);
-    command("forget user-8 --lift");
-    publish(&bus, ["later", "Ordered", "order-2"], r#"{"user":8,"address":"Elmrow"}"#);
-    assert!(!holders(here, "Elmrow").is_empty());
-
-    command("personal Drove licence --about driver");
-    publish(&bus, ["drove", "Drove", "trip-1"], r#"{"driver":7,"licence":"X123456"}"#);
-    assert!(ends(2, here, &format!("forget 7 --bus {}", bus.url)).contains("driver-7, user-7"));
-}
-
-#[test]
-fn a_number_fits_a_person_who_is_only_written_in_full_and_a_repeat_is_lifted_too() {
-    let scratch = Scratch::new("forget-in-full");
-    let here = scratch.path();
-    let bus = process::bus(here);
-    let command = |code, words: &str| ends(code, here, &format!("{words} --bus {}", bus.url));
-    command(0, "personal Ordered address --about customer");
-    command(0, "personal Drove licence --about driver");
-    publish(&bus, ["ordered", "Ordered", "order-1"], r#"{"customer":"customer-20","address":"Ashlane"}"#);
-    publish(&bus, ["drove", "Drove", "trip-1"], r#"{"driver":20,"licence":"X123456"}"#);
-    assert!(command(2, "forget 20").contains("customer-20, driver-20"));
-    command(0, "forget customer-20 driver-20");
-    assert!(command(2, "forget 20 --lift").contains("20 was forgotten as customer-20, driver-20"));
-
-    publish(&bus, ["again", "Ordered", "order-2"], r#"{"customer":"A12","address":"Birchlane"}"#);
-    command(0, "forget A12");
-    command(0, "forget customer-A12");
-    assert!(command(0, "forget A12 --lift").contains("new values of A12, customer-A12 are stored again"));
+    let are_kept = || ["Foxglove", "Primrose", "Larkspur", "Bluebell"].map(|value| !holders(here, value).is_empty());
+    send(7, "address", "Foxglove");
+    send(7, "name", "Primrose");
+    send(8, "address", "Larkspur");
+    assert_eq!(are_kept(), [true, true, true, false]);
+    ends(0, here, &format!("forget 7 --bus {}", bus.url));
+    send(7, "address", "Bluebell");
+    assert_eq!(are_kept(), [false, false, true, false]);
 }
 
 #[test]

@@ -9,6 +9,7 @@ mod leftovers;
 mod postgres;
 mod prefixes;
 mod requests;
+mod short_names;
 mod simulated;
 
 use std::{fs, path::Path};

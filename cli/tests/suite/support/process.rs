@@ -54,7 +54,7 @@ pub(crate) fn ready(mut running: Running) -> Bus {
 /// An instance, and where its routes are.
 pub(crate) struct Service {
     pub(crate) running: Running,
-    http: String,
+    pub(crate) http: String,
 }
 
 /// Starts one, and waits until it is connected.

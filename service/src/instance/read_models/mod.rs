@@ -17,7 +17,7 @@ use std::{
 
 use dacapo_core::{
     Data, Event, EventId, EventType, Key, Position, Timestamp, Version, WallTime,
-    personal::{ALL_VALUES, Change},
+    personal::{ALL_VALUES, Change, hinted_id},
     trace::{Check, What},
     wire::{Credit, Events, Read, ReadWhat, Rebuild},
 };
@@ -319,9 +319,10 @@ impl AnyInstance {
             follower.cleared_for = event.position;
             return Err(EndReason::ValuesAreGone);
         }
-        // Reserved names are those of the bus's own copies.
-        for person in persons.iter().filter(|person| !person.is_reserved()) {
-            self.with_storage(index, Some(event), |storage| storage.forget(person))?;
+        // The other reserved names are those of the bus's own copies.
+        let names = persons.iter().map(|name| hinted_id(name).unwrap_or_else(|| name.clone()));
+        for person in names.filter(|name| !name.is_reserved()) {
+            self.with_storage(index, Some(event), |storage| storage.forget(&person))?;
         }
         Ok(())
     }

@@ -80,6 +80,14 @@ fn old_forms_and_forgetting_reach_entities_and_read_models() {
 }
 
 #[test]
+fn a_read_model_gets_the_id_of_a_hint_whose_values_stay_in_the_log() {
+    let mut library = Fixture::of(library());
+    library.given([fact(1, named("ann")), fact(2, named("bob"))]).given_forgotten("$copy/$id/member-1");
+    library.when_request("GET", "/names", &()).then_body(&json!({"member-2": ["bob"]}));
+    assert_eq!(library.entity(&Id::<MemberEvent>::of("1")).0, "ann");
+}
+
+#[test]
 #[should_panic(expected = "the step has emitted other events")]
 fn other_events_than_those_expected_fail_the_test() {
     Fixture::of(library()).when_request("PATCH", "/members/1", "ann").then([fact(2, named("ann"))]);
