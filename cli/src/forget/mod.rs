@@ -186,9 +186,10 @@ fn print_findings(terminal: &Terminal, found: &Findings) {
             terminal.line(format_args!("{} {}{more}", strong(label), shown.join(", ")));
         }
     }
-    for id in &found.shared_ids {
+    if let Some(id) = found.shared_ids.first() {
         let line = "counts only under its full name; in other fields it is taken for somebody else's";
-        terminal.line(format_args!("{} {id} {line}", strong("the id     ")));
+        let others = if found.shared_ids.len() > 1 { ", like the other short ids," } else { "" };
+        terminal.line(format_args!("{} {id}{others} {line}", strong("the id     ")));
     }
     for Place { position, more, is_doubtful, event_type, within, person, field, .. } in
         found.places.iter().take(PLACES_SHOWN)

@@ -67,7 +67,7 @@ impl Book {
         // Among several kinds, an id that is forgotten itself may be anybody's.
         let is_certain = persons.len() == 1 && (self.has_one_kind() || !self.is_forgotten(id));
         let events = [self.forgotten_at(id), hint_of(id).and_then(|hint| self.forgotten_at(&hint))];
-        persons.retain(|it| self.is_forgotten(it) && (is_certain || events.contains(&self.forgotten_at(it))));
+        persons.retain(|it| is_certain || (self.is_forgotten(it) && events.contains(&self.forgotten_at(it))));
         persons
     }
 

@@ -260,9 +260,9 @@ impl Book {
         matches.into_iter().flat_map(|it| it.persons).chain(read).collect()
     }
 
-    /// Who the short id of a cached request's caller may be, if the request has a personal field and names nobody for it.
+    /// Who a cached request's caller may be, if the request has a personal field and names nobody for it.
     pub(super) fn full_names_of_caller(&self, answer: &Event) -> BTreeSet<Key> {
-        let Some(caller) = caller_of(answer).filter(|it| !self.is_unique(it)) else { return BTreeSet::new() };
+        let Some(caller) = caller_of(answer) else { return BTreeSet::new() };
         let matches = copies::match_rules(answer, self.rules());
         let is_named = |field: &&str| matches.iter().any(|it| !it.persons.is_empty() && it.fields.contains(field));
         let unnamed: Vec<&Rule> = self
@@ -356,7 +356,7 @@ impl<'a> Extend<&'a Arc<Event>> for Book {
     }
 }
 
-fn caller_of(answer: &Event) -> Option<Key> {
+pub(super) fn caller_of(answer: &Event) -> Option<Key> {
     serde_json::from_str(fields::get(answer.data.as_str(), "request.caller")?).ok()
 }
 

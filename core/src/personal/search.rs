@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use super::{
     Book, Change, KEY, Rule,
     bearers::Bearers,
-    book::UncoveredField,
+    book::{UncoveredField, caller_of},
     change::hint_of,
     copies, fields,
     linked_calls::LinkedCalls,
@@ -344,8 +344,12 @@ impl Search {
         }
         let (named, callers) = (self.book.persons_of_request(event), self.book.full_names_of_caller(event));
         let Some(person) = named.iter().chain(&callers).find(|it| self.persons.contains(*it)) else { return };
-        if !named.contains(person) && !callers.is_subset(&self.persons) {
-            let place = Place::of(event, "a request of a caller with that id", person, "anything");
+        // The search has found nobody else with a shared id.
+        let is_only_theirs = |id: Key| self.book.is_unique(&id) || self.findings.shared_ids.contains(&id);
+        let others: Vec<&str> = callers.difference(&self.persons).map(Key::as_str).collect();
+        if !named.contains(person) && !others.is_empty() && !caller_of(event).is_some_and(is_only_theirs) {
+            let within = format!("a request whose caller may be {}; to delete it, name them too", others.join(" or "));
+            let place = Place::of(event, &within, person, "anything");
             return self.findings.report(Place { is_doubtful: true, ..place });
         }
         let handle = parts::values(event).flat_map(|value| value.about).find(|key| copies::is_handle(key));

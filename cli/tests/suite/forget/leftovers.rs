@@ -78,20 +78,32 @@ fn a_refused_request_goes_with_the_full_name_of_its_caller() {
     publish(&bus, ["a", "Created", "own"], r#"{"recipient":7,"address":"Ash Lane"}"#);
     publish(&bus, ["b", "Created", "other"], r#"{"recipient":9,"address":"Elm Row"}"#);
     ends(0, here, &format!("personal Named name --bus {}", bus.url));
-    let send = |caller: u8, field: &str, value: &str| {
+    let send = |caller: &str, field: &str, value: &str| {
         let headers = [format!("Caller: {caller}"), format!("Idempotency-Key: {}", &value[..2])];
         let body = json!({ field: value }).to_string();
         let headers = [&headers[0], &headers[1], "Content-Type: application/json"];
         assert_eq!(http::request(&service.http, "POST /other", &headers, &body).status, 409);
     };
     let are_kept = || ["Foxglove", "Primrose", "Larkspur", "Bluebell"].map(|value| !holders(here, value).is_empty());
-    send(7, "address", "Foxglove");
-    send(7, "name", "Primrose");
-    send(8, "address", "Larkspur");
+    send("7", "address", "Foxglove");
+    send("7", "name", "Primrose");
+    send("8", "address", "Larkspur");
     assert_eq!(are_kept(), [true, true, true, false]);
     ends(0, here, &format!("forget 7 --bus {}", bus.url));
-    send(7, "address", "Bluebell");
+    send("7", "address", "Bluebell");
     assert_eq!(are_kept(), [false, false, true, false]);
+
+    let command = |words: &str| ends(0, here, &format!("{words} --bus {}", bus.url));
+    let uuid = "3f2b8c1e-9d4a-4e7b-a1c5-6b0d2e8f7a93";
+    command("personal Hired address --about driver");
+    for id in ["8", uuid] {
+        publish(&bus, [id, "Created", "more"], &json!({ "recipient": id, "address": "Oak Way" }).to_string());
+    }
+    assert!(command("forget recipient-8").contains("a request whose caller may be driver-8"));
+    assert!(!holders(here, "Larkspur").is_empty());
+    send(uuid, "address", "Harebell");
+    command(&format!("forget 8 recipient-{uuid}"));
+    assert!(holders(here, "Larkspur").is_empty() && holders(here, "Harebell").is_empty());
 }
 
 #[test]

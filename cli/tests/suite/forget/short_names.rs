@@ -46,6 +46,7 @@ fn a_short_name_is_forgotten_and_lifted_together_with_its_full_name() {
     }
 
     command("forget 7 --lift");
+    command("forget 7 --lift");
     write(5);
     command("forget 7 --no-search");
     assert_eq!(are_kept(5), [false; 3]);
