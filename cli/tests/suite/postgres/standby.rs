@@ -98,6 +98,7 @@ fn a_commit_that_no_replica_has_is_neither_acknowledged_nor_shown() {
     let mut replica = primary.replica(free_port(), Replicates::Synchronously);
     let (leader, standby) = leader_and_standby(&primary.url(), &[]);
     accept(&leader, "a");
+    until("the standby has seen the replica", || standby.get("/metrics").body.contains("dacapo_replica_lag_bytes"));
     let metrics = standby.get("/metrics").body;
     let manual = include_str!("../../../../docs/reference/metrics.md");
     let (_, of_clusters) = manual.split_once("## Metrics of a cluster").expect("has that section");
