@@ -119,7 +119,10 @@ fn the_failure_that_is_shown_names_the_promise_in_its_words() {
         // A campaign has little time for shrinking, and a busy machine may need more.
         let id = printed.split_whitespace().find(|word| word.starts_with("bug-")).expect("it is saved");
         let shrunk = run_here(scratch.path(), &["shrink", id, "--time", "10m"]);
-        assert!(stdout(&shrunk).contains("9 operations and 0 faults; minimal"), "{shrunk:?}");
+        let shown = Page::of("bank/README.md").block("failure").join("\n");
+        let operations = shown.lines().find_map(|line| line.strip_prefix("plan")?.split_whitespace().next());
+        let smallest = format!(" {} operations and 0 faults; minimal", operations.expect("the plan is shown"));
+        assert!(stdout(&shrunk).contains(&smallest), "{shrunk:?}");
         picture::is_of_the_bug_in(scratch.path());
         printed
     });
