@@ -64,8 +64,8 @@ impl Book {
     fn forgotten_with_id(&self, id: &Key) -> BTreeSet<Key> {
         let known = |rule: &Rule| rule.full_names(id.as_str()).into_iter().rfind(|it| self.forgotten_at(it).is_some());
         let mut persons: BTreeSet<Key> = self.rules().filter_map(known).collect();
-        // Among several kinds, an id that is forgotten itself may be anybody's.
-        let is_certain = persons.len() == 1 && (self.has_one_kind() || !self.is_forgotten(id));
+        // Among several kinds, an id that was forgotten itself may be anybody's.
+        let is_certain = persons.len() == 1 && (self.has_one_kind() || self.forgotten_at(id).is_none());
         let events = [self.forgotten_at(id), hint_of(id).and_then(|hint| self.forgotten_at(&hint))];
         persons.retain(|it| is_certain || (self.is_forgotten(it) && events.contains(&self.forgotten_at(it))));
         persons

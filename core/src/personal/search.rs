@@ -348,7 +348,7 @@ impl Search {
         let is_only_theirs = |id: Key| self.book.is_unique(&id) || self.findings.shared_ids.contains(&id);
         let others: Vec<&str> = callers.difference(&self.persons).map(Key::as_str).collect();
         if !named.contains(person) && !others.is_empty() && !caller_of(event).is_some_and(is_only_theirs) {
-            let within = format!("a request whose caller may be {}; to delete it, name them too", others.join(" or "));
+            let within = format!("a request whose caller may be {}; it stays until it expires", others.join(" or "));
             let place = Place::of(event, &within, person, "anything");
             return self.findings.report(Place { is_doubtful: true, ..place });
         }

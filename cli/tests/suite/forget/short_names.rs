@@ -215,6 +215,12 @@ fn an_unknown_number_means_the_only_kind_and_a_long_id_is_one_person_in_every_ro
     write("sender", "8", "Cedar");
     assert_eq!(["Ash Lane", "Birch Lane", "Cedar Lane"].map(is_kept), [false, true, true]);
 
+    assert_eq!(bus.ask("POST", "/v1/forgotten", r#"{"persons":["9"],"search":false}"#).0, 200);
+    command(3, "forget sender-9");
+    for _ in 0..2 {
+        assert!(command(0, "forget 9 --lift").contains("new values of 9 are"));
+    }
+
     let uuid = "3f2b8c1e-9d4a-4e7b-a1c5-6b0d2e8f7a93";
     write("sender", uuid, "Elm");
     write("recipient", uuid, "Fir");
