@@ -42,7 +42,7 @@ const RELEASED: [&str; 6] = ["dd4c435", "0e327dde", "9983553f", "62377ee3", "241
 const SINCE_0_5: &[&str] = &["38c33229"];
 
 /// The commit of 0.9.0, whose files [`annexes`] opens.
-const WITH_ANNEXES: &str = "ab0d16d8";
+const WITH_ANNEXES: &str = "1297f3f9";
 
 /// The releases for a test that runs programs: the oldest of these, and with `DACAPO_THOROUGH` all.
 #[cfg(target_os = "linux")]
