@@ -108,6 +108,7 @@ impl Pair {
                 credit: hello.credit,
                 folded: None,
                 annexes: true,
+                annex_version: dacapo_core::personal::annex::VERSION,
             }
             .into(),
             ToBus::Rebuild(rebuild) => {

@@ -101,6 +101,20 @@ impl<'a> Mask<'a> {
         (self.values.len() > before).then(|| value.to_string())
     }
 
+    /// Replaces the secrets in the headers of a response, which are a list of names with values.
+    pub(crate) fn headers(&mut self, headers: &mut Value) {
+        for header in headers.as_array_mut().into_iter().flatten() {
+            let Some([Value::String(name), Value::String(value)]) = header.as_array_mut().map(Vec::as_mut_slice) else {
+                continue;
+            };
+            // A redirect may carry a token in its query.
+            let query = value.split_once(['?', '#']).map_or("", |(_, query)| query);
+            if self.is_secret(name) || possible_names(query).any(|word| self.is_secret(word)) {
+                self.values.push(std::mem::replace(value, PLACEHOLDER.to_owned()));
+            }
+        }
+    }
+
     /// An account counts by its name too, since a mistyped number passes no check, and is nearly as telling.
     fn is_secret(&self, name: &str) -> bool {
         let joined = words_of(name).replace(' ', "");

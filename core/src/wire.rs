@@ -223,6 +223,9 @@ pub struct Welcome {
     /// The contents of recorded requests expire on this bus, so a record may have a digest of its secrets.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub annexes: bool,
+    /// Which members of a record expire. A client writes no later ones, since they would stay for ever.
+    #[serde(default)]
+    pub annex_version: u32,
 }
 
 impl FromBus {

@@ -80,18 +80,18 @@ impl<'a> ReadFilter<'a> {
     /// Takes the annex from a record, unless it is asked for and allowed.
     fn withhold_request(&self, event: &mut Arc<Event>, is_asked_for: bool) {
         let Some(lifetime) = Lifetime::of(event) else { return };
-        let is_allowed = || match self.speaker {
-            Speaker::Anyone => true,
-            Speaker::Nobody => false,
-            Speaker::Bearer(token) => {
-                let is_own = token.rights.services.iter().any(|glob| glob.matches(event.source.as_str()));
-                is_own || token.rights.administer || (token.rights.read && lifetime == Lifetime::Request)
-            }
+        let is_own = |rights: &dacapo_core::access::Rights| {
+            rights.services.iter().any(|glob| glob.matches(event.source.as_str()))
         };
-        if !(is_asked_for && is_allowed())
-            && let Some(withheld) = annex::withheld(event)
-        {
-            *event = Arc::new(withheld);
+        let reduced = match self.speaker {
+            _ if !is_asked_for => annex::withheld(event),
+            Speaker::Anyone => None,
+            Speaker::Bearer(token) if token.rights.administer || is_own(&token.rights) => None,
+            Speaker::Bearer(token) if token.rights.read && lifetime == Lifetime::Request => annex::without_user(event),
+            Speaker::Bearer(_) | Speaker::Nobody => annex::withheld(event),
+        };
+        if let Some(reduced) = reduced {
+            *event = Arc::new(reduced);
         }
     }
 

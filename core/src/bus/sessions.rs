@@ -164,6 +164,7 @@ impl Bus {
             credit,
             folded,
             annexes: true,
+            annex_version: crate::personal::annex::VERSION,
         };
         self.send(conn, welcome);
         if capabilities.pauses {

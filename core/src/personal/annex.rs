@@ -1,6 +1,6 @@
 //! The contents of a recorded request stand beside the log, in one row: the record's *annex*.
 //!
-//! * The stored event has a placeholder for each of `FIELDS`, and the annex's salted hash. It stays for ever, so no repeat of
+//! * The stored event has a placeholder for each of its contents, and the annex's salted hash. It stays for ever, so no repeat of
 //!   the request has a second effect.
 //! * To a store, the annex is the event's only [part](super::Part). It is erased when it [expires](super::Expiry), or with a person.
 //! * Without its annex, a record reads as forgotten. The attribute [`ABSENCE`] says if there is another reason.
@@ -26,8 +26,21 @@ use crate::{
     secrets::{self, Mask},
 };
 
-/// The fields of a record that its annex holds, with commas between them.
-pub(crate) const FIELDS: &str = "hash,secret_hash,body,request.parameters,request.body,request.caller,request.key";
+/// What `welcome` calls annexes that also hold `sent_hash`, `user_hash` and `headers`.
+pub const VERSION: u32 = 2;
+
+/// The attribute [`FORGOTTEN`] of a record without its annex. Exports and Kafka have this text, so it does not grow.
+const FIELDS: &str = "hash,secret_hash,body,request.parameters,request.body,request.caller,request.key";
+
+/// The members of a record that could confirm a guess at its request.
+pub(super) const DIGESTS: [&str; 4] = ["hash", "secret_hash", "sent_hash", USER_HASH];
+
+const USER_HASH: &str = "user_hash";
+
+/// The paths of the fields that an annex holds.
+pub(super) fn paths<'a>() -> impl Iterator<Item = &'a str> {
+    FIELDS.split(',').chain(["sent_hash", USER_HASH, "headers"])
+}
 
 /// The attribute of a record whose annex is missing, although nobody was forgotten. It is `EXPIRED` or [`WITHHELD`].
 pub const ABSENCE: &str = "dacapoannex";
@@ -121,8 +134,20 @@ pub fn withheld(event: &Event) -> Option<Event> {
 pub fn masked(event: &Event) -> Option<Event> {
     parts::values(event).next().filter(|value| value.part == Lifetime::Secret.part())?;
     let (data, _) = masked_data(event)?;
+    shown_as(event, data.to_string())
+}
+
+/// The record without the digest of its user, against which a reader could test guesses at a password. `None` if it has none.
+pub fn without_user(event: &Event) -> Option<Event> {
+    let text = event.data.as_str();
+    let digest = text.contains(USER_HASH).then(|| fields::find(text, USER_HASH))??;
+    shown_as(event, fields::spliced(text, [(digest, Kind::String.placeholder())]))
+}
+
+/// The record with another shown form, and the same stored one.
+fn shown_as(event: &Event, text: String) -> Option<Event> {
     let SplitData { stored, parts, .. } = event.data.separated()?;
-    let shown = serde_json::value::to_raw_value(&data).ok()?;
+    let shown = RawValue::from_string(text).ok()?;
     Some(Event {
         data: Data::of_separated(SplitData { shown, stored: stored.clone(), parts: parts.clone() }),
         ..event.clone()
@@ -142,13 +167,16 @@ pub fn without_secrets(text: &str, record: &Event) -> String {
 fn masked_data(record: &Event) -> Option<(Value, Vec<String>)> {
     let declared = Answered::of(record)?.request.unwrap_or_default().secret_fields;
     let (mut data, mut mask) = (record.data.to::<Value>().ok()?, Mask::for_output(&declared));
-    for digest in ["hash", "secret_hash"] {
+    for digest in DIGESTS {
         if let Some(digest) = data.get_mut(digest) {
             *digest = secrets::PLACEHOLDER.into();
         }
     }
     if let Some(body) = data["body"].as_str().and_then(|body| mask.body(body)) {
         data["body"] = body.into();
+    }
+    if let Some(headers) = data.get_mut("headers") {
+        mask.headers(headers);
     }
     for member in ["/request/parameters", "/request/body"] {
         if let Some(value) = data.pointer_mut(member) {
@@ -238,7 +266,7 @@ fn hash(salted: &str) -> String {
 struct Contents {
     /// The record, without any secret that its client has left in the request.
     text: String,
-    /// Those of [`FIELDS`], in the order of the text.
+    /// Those of [`paths`], in the order of the text.
     ranges: Vec<Range<usize>>,
     has_secret: bool,
 }
@@ -251,10 +279,14 @@ impl Contents {
         let inner: Vec<_> = request.flat_map(|(_, request)| fields::members(request.get())).collect();
         let (mut ranges, mut has_secret) = (Vec::new(), false);
         for (name, value) in outer.iter().map(|(name, value)| (name.as_str(), value.get())) {
-            if matches!(name, "hash" | "secret_hash" | "body") && value != "null" {
+            if (matches!(name, "body" | "headers") || DIGESTS.contains(&name)) && value != "null" {
                 ranges.push(fields::range_of(text, value));
             }
-            has_secret |= name == "secret_hash" || (name == "body" && is_response_with_secret(value));
+            has_secret |= match name {
+                "body" => is_response_with_secret(value),
+                "headers" => has_secret_header(value),
+                name => name == "secret_hash",
+            };
         }
         let mut masked = Vec::new();
         for (name, value) in inner.iter().map(|(name, value)| (name.as_str(), value.get())) {
@@ -282,6 +314,12 @@ impl Contents {
 fn is_response_with_secret(member: &str) -> bool {
     let text = serde_json::from_str::<String>(member);
     Mask::for_output(&[]).body(text.as_deref().unwrap_or(member)).is_some()
+}
+
+fn has_secret_header(member: &str) -> bool {
+    let mut mask = Mask::for_output(&[]);
+    mask.headers(&mut serde_json::from_str(member).unwrap_or_default());
+    !mask.values.is_empty()
 }
 
 fn lists_a_secret(left_out: &str) -> bool {
@@ -392,6 +430,34 @@ mod tests {
         let shown = masked(&event).unwrap();
         assert!(!shown.data.as_str().contains(IBAN) && !shown.data.as_str().contains("1120"));
         assert_eq!(without_secrets(&format!("078-05-1120 pays {IBAN}"), &event), "(secret) pays (secret)");
+    }
+
+    fn record_with(members: &Value) -> Event {
+        let plain = record("{}", &json!({"route": "/a"}));
+        let mut data: Value = plain.data.to().unwrap();
+        data.as_object_mut().unwrap().extend(members.as_object().unwrap().clone());
+        Event { data: Data::of(&data), ..plain }
+    }
+
+    #[test]
+    fn headers_and_the_digests_of_user_and_contents_last_as_long_as_the_response() {
+        let members = json!({"user_hash": "u-1", "sent_hash": "s-1", "headers": [["location", "/tokens/7"]]});
+        let sent = record_with(&members);
+        let event = with_annex(&sent);
+        assert_eq!((event.data.as_str(), Lifetime::of(&event)), (sent.data.as_str(), Some(Lifetime::Request)));
+        let stored = personal::stored(&event);
+        assert!(["u-1", "s-1", "/tokens"].iter().all(|it| !stored.data.as_str().contains(it)));
+        assert_eq!(without_user(&event).unwrap().data.as_str(), sent.data.as_str().replace("u-1", ""));
+    }
+
+    #[test]
+    fn a_cookie_or_a_token_in_a_header_is_a_secret() {
+        for header in [["set-cookie", "id=s3same"], ["x-auth", "s3same"], ["location", "/welcome?token=s3same"]] {
+            let event = with_annex(&record_with(&json!({"headers": [["vary", "cookie"], header]})));
+            assert_eq!(Lifetime::of(&event), Some(Lifetime::Secret), "{header:?}");
+            let shown: Value = masked(&event).unwrap().data.to().unwrap();
+            assert_eq!(shown["headers"], json!([["vary", "cookie"], [header[0], "(secret)"]]));
+        }
     }
 
     #[test]

@@ -46,14 +46,14 @@ impl LeaveOut {
             });
         }
         if event.event_type.as_str() == REQUEST_ANSWERED && !self.book.is_empty() {
-            for field in annex::FIELDS.split(',') {
+            for field in annex::paths() {
                 let Some(range) = fields::find(&text, field) else { continue };
                 let value = self.strip_text(&text[range.clone()]);
                 text = fields::spliced(&text, [(range, value.as_str())]);
             }
             // A digest of the request could confirm a guess of what was stripped.
             if text != event.data.as_str() {
-                for digest in ["hash", "secret_hash"] {
+                for digest in annex::DIGESTS {
                     text = fields::replaced(text, digest, |_| Kind::String.placeholder());
                 }
             }

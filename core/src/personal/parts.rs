@@ -53,7 +53,8 @@ impl Part {
 
     /// The paths of the fields that it holds.
     pub(super) fn paths(&self) -> impl Iterator<Item = &str> {
-        if self.annex.is_some() { annex::FIELDS } else { &self.field }.split(',')
+        let of_annex = self.annex.iter().flat_map(|_| annex::paths());
+        of_annex.chain(self.field.split(',').filter(|_| self.annex.is_none()))
     }
 
     /// Its number in a store, if it is the part at this index of its event.
