@@ -118,6 +118,8 @@ fn with_later_deadline(data: &Data, by: Duration) -> Option<Data> {
     let mut call: Fields<'_> = serde_json::from_str(requested.get("call")?.get()).ok()?;
     let deadline_ms: u64 = call.get("deadline_ms")?.get().parse().ok().filter(|ms| *ms < WAIT_MS_MAX)?;
     let later_ms = deadline_ms.saturating_add(by.as_millis() as u64).min(WAIT_MS_MAX);
+    // A courier would take a stated deadline that has grown to exactly this for the default.
+    let later_ms = later_ms + u64::from(later_ms == DEFAULT_DEADLINE_MS);
     let later = RawValue::from_string(later_ms.to_string()).ok()?;
     call.insert("deadline_ms".to_owned(), &later);
     let call = serde_json::value::to_raw_value(&call).ok()?;
@@ -139,6 +141,7 @@ mod tests {
         let call = |ms: u64| format!(r#"{{"answer":"A","call":{{"about":[1.10,1e400],"deadline_ms":{ms}}}}}"#);
         assert_eq!(later(&call(600_000), 900), Some(call(1_500_000)));
         assert_eq!(later(&call(600_000), 40 * 86_400), Some(call(WAIT_MS_MAX)));
+        assert_eq!(later(&call(599_000), 1), Some(call(600_001)));
         assert_eq!(later(&call(WAIT_MS_MAX + 1), 900), None);
         assert_eq!(later(r#"{"call":7}"#, 900), None);
     }

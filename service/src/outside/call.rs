@@ -32,6 +32,9 @@ pub struct Call {
     pub(super) to: String,
     pub(super) request: CallRequest,
     pub(super) deadline_ms: u64,
+    /// Tells a stated deadline from the default of the same length.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(super) deadline_stated: bool,
     pub(super) timeout_ms: u64,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) expiry_ms: Option<u64>,
@@ -77,6 +80,7 @@ impl Call {
             to: outside.to_owned(),
             request: CallRequest { method: method.to_ascii_uppercase(), path: path.into(), ..CallRequest::default() },
             deadline_ms: DEFAULT_DEADLINE_MS,
+            deadline_stated: false,
             timeout_ms: 10_000,
             expiry_ms: None,
             retry_on: Vec::new(),
@@ -170,7 +174,8 @@ impl Call {
     /// such as a stop of the service or a backlog. The default begins anew after an attempt that cannot have acted, for up to
     /// 30 days. To bound the call's age, give it an [`expiry`](Self::expiry).
     pub fn deadline(self, deadline: Duration) -> Self {
-        Self { deadline_ms: u64::try_from(deadline.as_millis()).unwrap_or(u64::MAX), ..self }
+        let deadline_ms = u64::try_from(deadline.as_millis()).unwrap_or(u64::MAX);
+        Self { deadline_ms, deadline_stated: deadline_ms == DEFAULT_DEADLINE_MS, ..self }
     }
 
     /// No attempt begins later than this after the commit, not even the first. The outcome then has no status, and its

@@ -148,8 +148,9 @@ impl Open {
 
     /// Whether it has the default deadline, and its next attempt would come within 30 days of its commit.
     pub(super) fn may_renew_deadline(&self, now: Now) -> bool {
-        let is_default =
+        let has_default_length =
             self.call.deadline_ms == DEFAULT_DEADLINE_MS || self.event.attributes.get(DEFAULT_DEADLINE).is_some();
+        let is_default = has_default_length && !self.call.deadline_stated;
         let retry_after = self.status.map_or(Duration::ZERO, |(_, retry_after)| retry_after);
         is_default && age_of(&self.event, now).saturating_add(retry_after) < Duration::from_millis(WAIT_MS_MAX)
     }
