@@ -7,7 +7,8 @@ use crate::{
     property::{Promise, Property, Verdict},
 };
 
-const TRANSACTIONS: Promise = Promise {
+/// The promise that a second call checks. Programs on a bus report a breach themselves.
+pub const TRANSACTIONS: Promise = Promise {
     name: "handlers_are_transactions",
     sentence: "a handler that is called again with the same event and state does the same: it changes nothing but its \
                state and what it sends",
@@ -39,12 +40,14 @@ pub fn of_timers() -> Box<dyn Property> {
     Box::new(HandlerCheck { promise: &TIMERS, check: Check::Errors, checks: 0 })
 }
 
+/// The promise of handlers in Lua that they raise no error.
+pub fn of_errors() -> Box<dyn Property> {
+    Box::new(HandlerCheck { promise: &ERRORS, check: Check::Errors, checks: 0 })
+}
+
 /// The promises of handlers. The result of a rebuild handler is judged by `rebuild_equals_live`.
 pub fn properties() -> Vec<Box<dyn Property>> {
-    vec![
-        Box::new(HandlerCheck { promise: &TRANSACTIONS, check: Check::SecondCall, checks: 0 }),
-        Box::new(HandlerCheck { promise: &ERRORS, check: Check::Errors, checks: 0 }),
-    ]
+    vec![Box::new(HandlerCheck { promise: &TRANSACTIONS, check: Check::SecondCall, checks: 0 }), of_errors()]
 }
 
 /// A property that fails when a `HandlerChecked` record of its kind reports a flaw.

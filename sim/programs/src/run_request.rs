@@ -376,6 +376,8 @@ pub(crate) enum Ending {
     FormerRouteFails(String),
     /// A step has emitted an event after its end.
     EmittedLate(String),
+    /// The second run of a step has done something else than the first.
+    RunsDiffer(String),
     /// A handler keeps asking for a call that can only fail.
     CallsForEver(String),
     /// The programs cannot be tested like this. The text says why, and what to do.

@@ -127,6 +127,10 @@ impl Run {
             Some(Ending::ParkedByUpdate(how)) => recorder.accuse(violation(UPDATE_PARKS_NO_KEY, step, how.clone())),
             Some(Ending::FormerRouteFails(how)) => recorder.accuse(violation(FORMER_ROUTES_WORK, step, how.clone())),
             Some(Ending::EmittedLate(how)) => recorder.accuse(violation(STEPS_COMMIT_WHOLE, step, how.clone())),
+            Some(Ending::RunsDiffer(how)) => {
+                let promise = dacapo_properties::handlers::TRANSACTIONS;
+                recorder.accuse(violation((promise.name, promise.sentence), step, how.clone()));
+            }
             Some(Ending::CallsForEver(how)) => {
                 let promise = everything_is_done::PROMISE;
                 recorder.accuse(violation((promise.name, promise.sentence), step, how.clone()));

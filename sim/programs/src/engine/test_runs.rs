@@ -47,6 +47,7 @@ impl<S: Scenario> Engine<S> {
                 | Ending::ParkedByUpdate(reason)
                 | Ending::FormerRouteFails(reason)
                 | Ending::EmittedLate(reason)
+                | Ending::RunsDiffer(reason)
                 | Ending::CallsForEver(reason)
                 | Ending::Unusable(reason)
                 | Ending::BeyondLimits(reason)

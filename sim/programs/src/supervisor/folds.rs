@@ -2,10 +2,13 @@
 
 use std::io;
 
-use dacapo_core::{invocation::Emit, trace::What};
+use dacapo_core::{
+    invocation::{Emit, Stack},
+    trace::What,
+};
 use dacapo_picture::words::clipped;
 use dacapo_properties::of_programs::folds::Report;
-use serde::Deserialize as _;
+use serde::{Deserialize, de::DeserializeOwned};
 use serde_json::Value;
 
 use super::Run;
@@ -23,8 +26,11 @@ impl Run<'_> {
     /// Processes the report of a step. Programs report steps in every run, so that the explained run is the one that failed.
     pub(super) fn take_step(&mut self, n: usize, line: String) -> io::Result<()> {
         self.hold_emitted_events(n, &line);
-        if let Some(how) = self.specs.get(n).and_then(|spec| late_emit(spec.name.as_str(), &line)) {
+        let host = self.specs.get(n).map(|spec| spec.name.as_str());
+        if let Some(how) = host.and_then(|host| late_emit(host, &line)) {
             self.end(Ending::EmittedLate(how));
+        } else if let Some(how) = host.and_then(|host| difference(host, &line)) {
+            self.end(Ending::RunsDiffer(how));
         }
         let is_program = n < self.specs.len();
         if self.request.audit != Audit::Detail || !is_program {
@@ -60,17 +66,41 @@ impl Run<'_> {
 
 /// Describes the event that a step has emitted after its end, if this report has one.
 fn late_emit(host: &str, line: &str) -> Option<String> {
-    // Most reports need no parsing.
-    if !line.contains("\"late\"") {
-        return None;
-    }
-    let report: Value = serde_json::from_str(line).ok()?;
-    let Emit { event_type, key, stack, .. } = Emit::deserialize(report.pointer("/dacapo_step/late")?).ok()?;
-    let site = stack.first().map_or_default(|it| format!(" at {}:{}", it.path, it.line));
+    let Emit { event_type, key, stack, .. } = member_of_step(line, "late")?;
     Some(format!(
-        "{host} has emitted {event_type} of {key}{site} after its step had ended, so the step lacks that event; \
-         await all that emits"
+        "{host} has emitted {event_type} of {key}{} after its step had ended, so the step lacks that event; \
+         await all that emits",
+        site(&stack)
     ))
+}
+
+/// What two runs of a step have done on the same reads. Each text continues the sentence "the step has …".
+#[derive(Deserialize)]
+struct Difference {
+    first: String,
+    second: String,
+    #[serde(default)]
+    stack: Stack,
+}
+
+/// Describes how the second run of a step differs from the first, if this report says so.
+fn difference(host: &str, line: &str) -> Option<String> {
+    let Difference { first, second, stack } = member_of_step(line, "difference")?;
+    Some(format!(
+        "a step of {host}{} has {first}, and in a second run on the same states it has {second}; a step runs again \
+         after a conflict, so let it change no variable outside itself, and keep such data in a state",
+        site(&stack)
+    ))
+}
+
+fn member_of_step<T: DeserializeOwned>(line: &str, name: &str) -> Option<T> {
+    // Most reports need no parsing.
+    let report: Value = line.contains(name).then(|| serde_json::from_str(line).ok())??;
+    T::deserialize(report.get("dacapo_step")?.get(name)?).ok()
+}
+
+fn site(stack: &Stack) -> String {
+    stack.first().map_or_default(|it| format!(" at {}:{}", it.path, it.line))
 }
 
 #[cfg(test)]
@@ -82,5 +112,13 @@ mod tests {
         let late = r#"{"dacapo_step":{"late":{"type":"Taken","key":"a","stack":[{"path":"/s.py","line":7}]}}}"#;
         assert!(late_emit("shop", late).unwrap().starts_with("shop has emitted Taken of a at /s.py:7 after"));
         assert_eq!(late_emit("shop", r#"{"dacapo_step":{"emits":[{"type":"Taken","key":"late"}]}}"#), None);
+    }
+
+    #[test]
+    fn a_difference_between_two_runs_is_told_with_its_line() {
+        let runs = r#""first":"returned 1","second":"returned 2","stack":[{"path":"/s.py","line":7}]"#;
+        let told = difference("shop", &format!(r#"{{"dacapo_step":{{"difference":{{{runs}}}}}}}"#)).unwrap();
+        assert!(told.starts_with("a step of shop at /s.py:7 has returned 1, and in a second run"), "{told}");
+        assert_eq!(difference("shop", r#"{"dacapo_step":{"reads":[{"key":"difference"}]}}"#), None);
     }
 }
