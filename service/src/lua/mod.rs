@@ -83,5 +83,6 @@ pub use sent_from::SentFrom;
 pub use service::{LuaService, LuaSettings};
 pub use state::LuaState;
 pub use store::{Change, Live, Opened, Snapshot, StateAt, StateStore, StoreError};
+pub use vm::calls_of_this_thread;
 pub use watch::LuaWatch;
 pub use workload::{Asked, LuaWorkload};

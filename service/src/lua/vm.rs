@@ -3,9 +3,12 @@
 //! Deliberately absent: `io`, `os` but for its time, `debug`, `package`, bytecode, and everything that shows an
 //! address.
 
-use std::sync::{
-    Arc, Mutex, MutexGuard, PoisonError,
-    atomic::{AtomicBool, AtomicUsize, Ordering},
+use std::{
+    cell::Cell,
+    sync::{
+        Arc, Mutex, MutexGuard, PoisonError,
+        atomic::{AtomicBool, AtomicUsize, Ordering},
+    },
 };
 
 use mlua::{
@@ -26,6 +29,16 @@ use crate::service::Interrupt;
 
 /// The callback through which a call reads values by name.
 pub(super) type Reader<'a> = dyn FnMut(&str) -> Result<Option<Arc<Value>>, Interrupt> + 'a;
+
+thread_local! {
+    static CALLS: Cell<u64> = const { Cell::new(0) };
+}
+
+/// How often this thread has called into a script, for benchmarks.
+#[doc(hidden)]
+pub fn calls_of_this_thread() -> u64 {
+    CALLS.get()
+}
 
 /// The running call, shared with the host functions that the script calls.
 #[derive(Clone)]
@@ -195,6 +208,7 @@ impl Vm {
         read: Option<&mut Reader<'_>>,
         body: impl FnOnce(&Lua) -> mlua::Result<R>,
     ) -> CallOutcome<R> {
+        CALLS.set(CALLS.get() + 1);
         self.collect_garbage_if_due();
         if let Some((clock, limit)) = &self.limits.time {
             run.deadline_us = Some((clock.now().monotonic + *limit).0);
