@@ -11,7 +11,6 @@ use super::{
     deliver::Ending,
     judge::Message,
     replays::ReplayVerdict,
-    reservations::Holder,
 };
 use crate::{
     event::Refusal,
@@ -206,7 +205,7 @@ impl Bus {
             return;
         }
         self.mark(marks::CONFLICT);
-        self.reserve_guarded_keys(Holder::Delivery((service.clone(), complete.position)), &complete.guards, conflicts);
+        self.reserve_for_completion(service, key, complete, conflicts);
         let deadline = self.now.monotonic + self.config.limits.delivery_deadline;
         self.arm_deadline(service, key, Some(deadline));
         self.send(conn, Conflict { position: complete.position, token: complete.token, heads });

@@ -1,8 +1,8 @@
 //! Lets a handler or a route finish that reads a key which others keep writing.
 //!
-//! After a few conflicts in a row, the keys that its commit only guards are *reserved* for it. A message that writes one of them
-//! waits, with all behind it, and the holder's next commit goes first. A reservation is short. After writers have waited, none is
-//! made for nine times as long, so they lose a tenth of their time at most.
+//! After a few conflicts in a row, the keys that its commit only guards are *reserved* for it, and so is the key of a handled
+//! event. A message that writes one of them waits, with all behind it, and the holder's next commit goes first. A reservation
+//! is short. After writers have waited, none is made for nine times as long, so they lose a tenth of their time at most.
 
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -16,10 +16,10 @@ use super::{
 };
 use crate::{
     bookkeeping::REQUEST_ANSWERED,
-    event::Guard,
+    event::Expectation,
     names::{Key, Position, ServiceName},
     time::Timestamp,
-    wire::Publish,
+    wire::{Complete, Publish},
 };
 
 /// Fewer conflicts in a row are bad luck.
@@ -67,14 +67,26 @@ impl Holder {
 }
 
 impl Bus {
-    /// Called when a commit has met its holder's latest conflict.
-    pub(super) fn reserve_guarded_keys(&mut self, holder: Holder, guards: &[Guard], conflicts: u32) {
+    /// Called when the completion of an event of the key `own` has met a conflict. Publishers that expect no
+    /// version of that key would always win against the handler, and its whole lane would wait.
+    pub(super) fn reserve_for_completion(
+        &mut self,
+        service: &ServiceName,
+        own: &Key,
+        complete: &Complete,
+        conflicts: u32,
+    ) {
+        let expects_own = complete.events.iter().any(|it| it.key == *own && it.expectation != Expectation::Any);
+        let keys = complete.guards.iter().map(|guard| &guard.key).chain(expects_own.then_some(own));
+        self.reserve(Holder::Delivery((service.clone(), complete.position)), keys.cloned().collect(), conflicts);
+    }
+
+    fn reserve(&mut self, holder: Holder, keys: Vec<Key>, conflicts: u32) {
         let now = self.now.monotonic;
         let is_barred = self.reservations.barred_until.is_some_and(|until| now < until);
-        if conflicts < CONFLICTS_MIN || guards.is_empty() || is_barred {
+        if conflicts < CONFLICTS_MIN || keys.is_empty() || is_barred {
             return;
         }
-        let keys = guards.iter().map(|guard| guard.key.clone()).collect();
         let until = now + LENGTH_FIRST.saturating_mul(2_u32.saturating_pow(conflicts - CONFLICTS_MIN)).min(LENGTH_MAX);
         self.reservations.by_holder.insert(holder, Reservation { keys, until });
         self.timers.arm(until, Timer::Reservation);
@@ -92,7 +104,8 @@ impl Bus {
             counts.clear();
         }
         let conflicts = *counts.entry(record.clone()).and_modify(|count| *count += 1).or_insert(1);
-        self.reserve_guarded_keys(Holder::Request(record.clone()), &publish.guards, conflicts);
+        let keys = publish.guards.iter().map(|guard| guard.key.clone()).collect();
+        self.reserve(Holder::Request(record.clone()), keys, conflicts);
     }
 
     /// Brings the message to the front of the queue that is to be judged next. Returns false if all must wait.

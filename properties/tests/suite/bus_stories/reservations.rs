@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use dacapo_core::{
-    EventType, NewEvent,
+    EventType, Expectation, NewEvent, Version,
     bus::ConnId,
     wire::{Complete, Deliver, FromBus},
 };
@@ -41,6 +41,25 @@ fn after_four_conflicts_a_handler_goes_before_the_writers() {
     assert!(world.publish(vec![sale(4)]).is_empty());
     assert!(matches!(complete_having_read(&mut world, conn, &deliver, 4)[..], [FromBus::Completed(_)]));
     assert_eq!(last_ids(&world), ["hot-4", "decided"]);
+}
+
+#[test]
+fn so_does_a_handler_that_writes_the_key_of_its_event() {
+    let (mut world, conn, deliver) = with_one_delivery();
+    let sale = |number| NewEvent { key: deliver.event.key.clone(), ..sale(number) };
+    let complete_at = |world: &mut World, version| {
+        let decided = produced("decided", deliver.event.key.as_str());
+        let events = vec![NewEvent { expectation: Expectation::Version(Version(version)), ..decided }];
+        world.say(conn, Complete::new(deliver.event.position, deliver.token, events));
+        world.heard(conn)
+    };
+    for version in 1..5 {
+        world.publish(vec![sale(version)]);
+        assert!(matches!(complete_at(&mut world, version)[..], [FromBus::Conflict(_)]));
+    }
+    assert!(world.publish(vec![sale(5)]).is_empty());
+    complete_at(&mut world, 5);
+    assert_eq!(last_ids(&world), ["hot-5", "decided"]);
 }
 
 #[test]
