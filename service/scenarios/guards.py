@@ -53,6 +53,19 @@ def every_state_that_is_read_is_guarded(world):
         same(decided_despite(world, service, deposit(-9, d), d, is_request, unguarded=True), "Withdrawn")
 
 
+@rule()
+def the_key_of_the_handled_event_is_guarded_too(world):
+    """That includes the key of the handled event, also if the handler emits only on other keys."""
+    world.serve()
+    relay = world.service().relay
+    relay.hold("complete", "Greeted")
+    world.publish(order("o", key="ann", greet=True))
+    relay.held()
+    world.publish(event("Signed", "ann", {"name": "Ann"}))
+    relay.release()
+    same([it["data"] for it in world.events(1, type="Greeted")], [{"name": "Ann"}])
+
+
 @rule("waiting")
 def a_state_that_is_read_through_the_service_is_guarded(world):
     """That also holds for a state that a step reads through its service, if the step emits anything."""

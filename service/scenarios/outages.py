@@ -86,7 +86,7 @@ def a_wait_at_the_bus_uses_up_no_deadline(world):
 @rule()
 def an_attempt_that_cannot_have_acted_uses_up_no_default_deadline(world):
     """After 425, 429, or an attempt that was not sent, let the default deadline begin anew, for up to 30 days. It is the default if it is
-    600,000 ms, or the call has `dacapodefaultdeadline`."""
+    600,000 ms, or the call has `dacapodefaultdeadline`, unless the call has `deadline_stated`."""
     service, _ = begin(world, in_turn)
 
     def status(path, **more):
@@ -94,6 +94,7 @@ def an_attempt_that_cannot_have_acted_uses_up_no_default_deadline(world):
 
     tell_time(service.relay, 86400, applies=lambda frame: frame["token"]["attempt"] > 1)
     same([status("/429/425/503/201"), status("/429/429/201", deadline=900), status("/503/429/201")], [201, None, 201])
+    same(status("/429/425/201", deadline=600), None)
     tell_time(service.relay, 31 * 86400, applies=lambda frame: frame["token"]["attempt"] > 1)
     same(status("/429/429/200"), None)
 

@@ -56,6 +56,42 @@ def an_answer_without_events_is_kept(world):
     same((empty[0], [it.request("empty", 4, otherwise="nothing") for it in (one, two)], world.decided()), ("Done", [empty] * 2, []))
 
 
+def post(service, key, body='{"account":"ann","amount":1}', **headers):
+    """Returns the status, and whether the response says that it is a repeat."""
+    headers = {"Idempotency-Key": key, "Content-Type": "application/json", **headers}
+    status, _, received = until(lambda: (answer := ask(service.port, "POST", "/decide", body, headers))[0] != 503 and answer)
+    return status, received["Idempotent-Replayed"]
+
+
+@rule("routes")
+def a_stored_response_goes_only_to_its_user(world):
+    """Without a caller, keep a digest of the credentials as `user_hash`. Respond to other credentials with 422, also at a kept refusal."""
+    world.serve()
+    one, two = world.service(), world.service("two")
+    world.publish(deposit(2))
+    refused = '{"account":"bob","amount":1,"otherwise":"refuse"}'
+    for header, ann, bob in [("Authorization", "Bearer ann", "Bearer bob"), ("Cookie", "id=ann", "id=bob")]:
+        same([post(one, header, **{header: ann}), post(two, header, **{header: ann})], [(200, None), (200, "true")])
+        same([post(two, header, **{header: bob}), post(two, header)], [(422, None)] * 2)
+    same([post(one, "r", refused, Authorization=it) for it in ("Bearer ann", "Bearer bob", "Bearer ann")], [(409, None), (422, None), (409, "true")])
+    same(post(two, "Authorization", Authorization="Bearer ann", Cookie="theme=dark"), (200, "true"))
+    record = world.events(type="RequestAnswered")[0]
+    digest = hashlib.sha256(f"{record['key']}\ncredentials\nauthorization: Bearer ann".encode()).hexdigest()[:32]
+    same((record["data"]["user_hash"], world.decided()), (digest, [("Withdrawn", 1)] * 2))
+
+
+@rule("routes")
+def a_repeat_may_write_its_json_in_another_way(world):
+    """Compare JSON without its spaces and the order of its members. Give a stored response the header `Idempotent-Replayed`."""
+    world.serve()
+    service = world.service()
+    world.publish(deposit(9))
+    bodies = ['{"account":"ann","amount":1}', '{ "amount": 1, "account": "ann" }']
+    for key, (first, second) in {"a": bodies, "b": bodies[::-1]}.items():
+        same([post(service, key, it) for it in (first, second, first.replace("1", "2"))], [(200, None), (200, "true"), (422, None)])
+    same(world.decided(), [("Withdrawn", 1)] * 2)
+
+
 @rule("decide")
 def an_empty_decision_is_made_anew(world):
     """Do not keep a decision that neither emits nor refuses: only its caller knows the response."""

@@ -57,7 +57,7 @@ use dacapo_core::bookkeeping;
 pub use dacapo_core::{Data, Event, EventType, Key, Position, ServiceName, Version, WallTime};
 pub use dacapo_core::{streams::Instead, wire::Start};
 #[doc(hidden)]
-pub use instance::{CatchingUp, Input, Instance, InstanceConfig, Machine, Output};
+pub use instance::{CatchingUp, Input, Instance, InstanceConfig, Machine, Output, RequestHeaders};
 #[doc(inline)]
 pub use instance::{Context, past};
 #[doc(hidden)]

@@ -31,7 +31,7 @@ pub(crate) const KEY_LIFETIME_UNSTATED: std::time::Duration = std::time::Duratio
 /// | do something at intervals | [`timers`](Self::timers) and [`tick`](Self::tick) |
 /// | call other systems over HTTP | [`outsides`](Self::outsides); ask with [`Context::call`], or await with [`Context::flow`] |
 /// | answer questions over many keys | [`view_types`](Self::view_types) and [`contribute`](Self::contribute); read it with [`Context::view`] |
-/// | emit something else when an event of a request was inconsistent | [`hears_of`](Self::hears_of) and [`inconsistent`](Self::inconsistent) |
+/// | decide again when an event of a request was inconsistent | [`hears_of`](Self::hears_of) and [`inconsistent`](Self::inconsistent) |
 ///
 /// `apply` is the only method that changes a state. It gets the events of that key alone, and cannot fail.
 ///
@@ -167,9 +167,9 @@ pub trait Service: Clone + Send + Sync + 'static {
         false
     }
 
-    /// Called when the events of a request were refused as inconsistent; see [`hears_of`](Self::hears_of). It may emit
-    /// other events. When they are in the log, the request gets the answer that its route returned. If it emits none,
-    /// the request runs again.
+    /// Called when the events of a request were refused as inconsistent; see [`hears_of`](Self::hears_of). It may decide
+    /// again, and emit the same events. When they are in the log, the request gets the answer that its route returned.
+    /// Otherwise that answer would be false, so what this has emitted is dropped, and the request runs again.
     fn inconsistent(
         &self,
         inconsistent: &Inconsistent<'_>,

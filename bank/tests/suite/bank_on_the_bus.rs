@@ -309,7 +309,7 @@ impl World {
                     self.later(Some((index, true)), Happening::ToInstance(index, Input::Connected));
                 }
                 Output::Send(frame) => self.send_to_bus(index, frame),
-                Output::Respond { id, response } => self.answered(id, response),
+                Output::Respond { id, response, .. } => self.answered(id, response),
                 Output::Close | Output::Exit => panic!("instance {index} gave up"),
                 Output::Record(_) => {}
             }

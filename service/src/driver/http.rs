@@ -30,7 +30,10 @@ use super::{
     health::{Health, Probe},
     routing::{Unrouted, find, method_list, nested_name, placeholders},
 };
-use crate::service::{Caller, Request, Response, Route};
+use crate::{
+    RequestHeaders,
+    service::{Caller, Request, Response, Route},
+};
 
 /// Beyond this many requests in flight, requests get 503. The machine has its own limit, which is usually lower.
 pub(crate) const HTTP_REQUESTS_MAX: usize = 4_096;
@@ -39,6 +42,9 @@ pub(crate) const HTTP_REQUESTS_MAX: usize = 4_096;
 pub const POSITION_HEADER: &str = "Dacapo-Position";
 
 const CALLER_HEADER: &str = "Caller";
+
+/// Marks a response that comes from the log.
+const REPEAT_HEADER: &str = "Idempotent-Replayed";
 
 /// A longer idempotency key or caller is taken for a mistake.
 const HEADER_BYTES_MAX: usize = limits::NAME_BYTES_MAX;
@@ -50,9 +56,16 @@ const TRACE_BYTES_MAX: usize = 512;
 #[derive(Debug)]
 pub(super) enum FromHttp {
     /// A request for the machine.
-    Request { id: u64, request: Request, trace: Attributes, answer: oneshot::Sender<Response> },
+    Request { id: u64, request: Request, headers: RequestHeaders, answer: oneshot::Sender<Reply> },
     /// The caller has disconnected.
     Gone { id: u64 },
+}
+
+/// The machine's response to a request.
+#[derive(Debug)]
+pub(super) struct Reply {
+    pub(super) response: Response,
+    pub(super) is_repeat: bool,
 }
 
 /// The channel from axum's tasks to the loop. It is created before the loop, so that routes can be mounted.
@@ -172,7 +185,7 @@ async fn respond(
     let Ok(_permit) = http_state.permits.try_acquire() else {
         return to_http(Response::error(503, "too many requests are in hand; repeat the request later"));
     };
-    let trace = trace_of(http.headers());
+    let headers = RequestHeaders { trace: trace_of(http.headers()), credentials: credentials_of(http.headers()) };
     let request = match parse_request(routes, http).await {
         Ok(request) => request,
         Err(response) => return *response,
@@ -180,10 +193,14 @@ async fn respond(
     let id = http_state.last_id.fetch_add(1, Ordering::Relaxed) + 1;
     let mut waiting = DisconnectGuard { http_state, id, answered: false };
     let (answer, answered) = oneshot::channel();
-    let is_queued = http_state.inbox.send(FromHttp::Request { id, request, trace, answer }).is_ok();
-    if is_queued && let Ok(response) = answered.await {
+    let is_queued = http_state.inbox.send(FromHttp::Request { id, request, headers, answer }).is_ok();
+    if is_queued && let Ok(Reply { response, is_repeat }) = answered.await {
         waiting.answered = true;
-        return to_http(response);
+        let mut http = to_http(response);
+        if is_repeat {
+            http.headers_mut().insert(REPEAT_HEADER, HeaderValue::from_static("true"));
+        }
+        return http;
     }
     if_lost.await
 }
@@ -233,6 +250,19 @@ fn trace_of(headers: &HeaderMap) -> Attributes {
     if trace.get(TRACEPARENT).is_some_and(is_traceparent) { trace } else { Attributes::default() }
 }
 
+/// Returns what identifies the user of a request. Beside a bearer token, cookies are left out, since they change between retries.
+fn credentials_of(headers: &HeaderMap) -> Option<String> {
+    let line = |name: &str, separator: &str| {
+        let values: Vec<_> = headers.get_all(name).iter().map(|it| it.as_bytes().escape_ascii().to_string()).collect();
+        (!values.is_empty()).then(|| format!("\n{name}: {}", values.join(separator)))
+    };
+    let authorization = line("authorization", ", ");
+    let is_bearer =
+        authorization.as_ref().is_some_and(|it| it.to_ascii_lowercase().starts_with("\nauthorization: bearer "));
+    let lines = [authorization, line("x-api-key", ", "), line("cookie", "; ").filter(|_| !is_bearer)];
+    lines.iter().any(Option::is_some).then(|| format!("credentials{}", String::from_iter(lines.into_iter().flatten())))
+}
+
 fn header_of(headers: &HeaderMap, name: &str) -> Result<Option<String>, String> {
     let Some(value) = headers.get(name) else { return Ok(None) };
     if headers.get_all(name).iter().any(|other| other != value) {
@@ -276,6 +306,23 @@ mod tests {
     fn a_route_of_the_service_keeps_the_path_of_readiness() {
         let probe = |path| probe_of(&[Route { method: crate::Method::Get, path }], "GET", "/readyz");
         assert_eq!(["/orders", "/readyz", "/{id}"].map(probe), [Some(Probe::Readyz), None, None]);
+    }
+
+    #[test]
+    fn cookies_count_as_credentials_unless_there_is_a_bearer_token() {
+        let of = |headers: &[(&'static str, &'static str)]| {
+            let pairs = headers
+                .iter()
+                .map(|(name, value)| (header::HeaderName::from_static(name), HeaderValue::from_static(value)));
+            credentials_of(&pairs.collect())
+        };
+        assert_eq!(of(&[("accept", "*/*")]), None);
+        let cookie = ("cookie", "id=7");
+        assert_eq!(of(&[cookie, ("authorization", "bearer a")]).unwrap(), "credentials\nauthorization: bearer a");
+        assert_eq!(
+            of(&[cookie, ("authorization", "Basic a")]).unwrap(),
+            "credentials\nauthorization: Basic a\ncookie: id=7"
+        );
     }
 
     #[test]

@@ -27,15 +27,12 @@ use tokio_tungstenite::tungstenite::Utf8Bytes;
 use super::{
     buses::{Buses, Choice, pause_after},
     connect::{Connect, Opened, open},
-    http::{FromHttp, HttpState, Requests},
+    http::{FromHttp, HttpState, Reply, Requests},
     points::{identity_of_request, point_of},
     refusal::{Obstacle, Obstacles, Refusal},
     socket::{Socket, SocketEvent},
 };
-use crate::{
-    instance::{Input, Machine, Output},
-    service::Response,
-};
+use crate::instance::{Input, Machine, Output};
 
 /// How long the last frames and responses may take to be sent at a graceful shutdown.
 pub(super) const DRAIN_DEADLINE: Duration = Duration::from_secs(1);
@@ -206,7 +203,7 @@ async fn serve<L: Listener>(listener: L, router: Router, stop: Arc<FairWatch<boo
 
 /// An HTTP request that has no response yet.
 struct OpenRequest {
-    answer: oneshot::Sender<Response>,
+    answer: oneshot::Sender<Reply>,
     identity: Identity,
 }
 
@@ -352,8 +349,8 @@ impl<C: Connect> Driver<'_, C> {
                 self.on_obstacle(obstacle).await?;
                 self.feed(Input::Disconnected).await
             }
-            Wakeup::Http(FromHttp::Request { id, request, trace, answer }) => {
-                self.machine.trace_request(id, trace);
+            Wakeup::Http(FromHttp::Request { id, request, headers, answer }) => {
+                self.machine.note_headers(id, headers);
                 self.pending.insert(id, OpenRequest { answer, identity: identity_of_request(&request) });
                 self.feed(Input::Request { id, request }).await
             }
@@ -504,10 +501,10 @@ impl<C: Connect> Driver<'_, C> {
                     None => {}
                 }
             }
-            Output::Respond { id, response } => {
+            Output::Respond { id, response, is_repeat } => {
                 if let Some(pending) = self.pending.remove(&id) {
                     // A caller who went away needs no answer.
-                    let _ = pending.answer.send(response);
+                    let _ = pending.answer.send(Reply { response, is_repeat });
                 }
             }
             Output::Record(what) => self.world.record(what),

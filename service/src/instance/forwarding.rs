@@ -43,7 +43,7 @@ macro_rules! forward_to {
     (@keep_data_in $f:ident) => {
         $crate::forward_to!(@mutates $f.keep_data_in(directory: &$crate::read_model::DataDirectory));
     };
-    (@trace_request $f:ident) => { $crate::forward_to!(@mutates $f.trace_request(id: u64, trace: dacapo_core::Attributes)); };
+    (@note_headers $f:ident) => { $crate::forward_to!(@mutates $f.note_headers(id: u64, headers: $crate::RequestHeaders)); };
     // All others switch something on.
     (@$method:ident $f:ident) => { $crate::forward_to!(@mutates $f.$method()); };
 }

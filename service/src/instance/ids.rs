@@ -83,6 +83,11 @@ impl RequestIdentity {
         dacapo_core::access::hex(&Sha256::digest(content.as_str())[..16])
     }
 
+    /// A digest of a text that cannot be compared with those of other requests.
+    pub(super) fn salted_hash(&self, text: &str) -> String {
+        dacapo_core::access::hex(&Sha256::digest(format!("{}\n{text}", self.key))[..16])
+    }
+
     /// Derives `count` ids for a request's batch from `own`, which no batch with other events has. So a batch is wholly known or
     /// wholly new. Only one takes effect, because the response is recorded on [`key`](Self::key), and must be that key's first event.
     pub(super) fn ids_from(&self, service: &ServiceName, own: &impl Hash, count: usize) -> Vec<EventId> {

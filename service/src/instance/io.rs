@@ -3,7 +3,7 @@
 use std::fmt;
 
 use dacapo_core::{
-    Attributes, Now, Position, ServiceName, Timestamp,
+    Now, Position, ServiceName, Timestamp,
     trace::What,
     wire::{FromBus, ToBus},
 };
@@ -57,6 +57,8 @@ pub enum Output {
         id: u64,
         /// The answer.
         response: Response,
+        /// Whether the answer is the stored one of an earlier copy of the request.
+        is_repeat: bool,
     },
     /// A record for the trace; only if the configuration asks for them.
     Record(What),
@@ -183,8 +185,9 @@ pub trait Machine: Send {
     /// except in simulations.
     #[doc(hidden)]
     fn catch_panics(&mut self) {}
-    /// Names the trace that the events of a request belong to. Drivers call this just before its [`Input::Request`].
-    fn trace_request(&mut self, _id: u64, _trace: Attributes) {}
+    /// Gives the trace and the credentials of a request. Drivers call this just before its [`Input::Request`].
+    #[doc(hidden)]
+    fn note_headers(&mut self, _id: u64, _headers: super::RequestHeaders) {}
     /// Panics if the machine has broken one of its own rules.
     fn check_invariants(&self);
     /// A digest of the state, without absolute time.

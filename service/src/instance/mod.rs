@@ -86,7 +86,7 @@ mod waits;
 use std::collections::{BTreeSet, VecDeque};
 
 use dacapo_core::{
-    Attributes, Event, EventType, Now, Receipt, ServiceName, Timestamp,
+    Event, EventType, Now, Receipt, ServiceName, Timestamp,
     digest::{StableHasher, digest_of},
     invocation::{self, Kind},
     marks::Mark,
@@ -105,6 +105,7 @@ pub use self::{
     io::{CatchingUp, Input, Machine, Output},
     public::Instance,
     requests::REQUEST_ANSWERED,
+    requests::RequestHeaders,
 };
 use self::{
     context::{AnyContext, HandlerRun, Step},
@@ -456,7 +457,8 @@ impl Machine for AnyInstance {
         if let Input::Request { id, .. } = input
             && (has_ended || self.is_leaving)
         {
-            return self.outputs.push_back(Output::Respond { id, response: Response::error(503, SHUTTING_DOWN) });
+            let response = Response::error(503, SHUTTING_DOWN);
+            return self.outputs.push_back(Output::Respond { id, response, is_repeat: false });
         }
         if has_ended {
             return;
@@ -549,8 +551,8 @@ impl Machine for AnyInstance {
         self.connection.is_early = true;
     }
 
-    fn trace_request(&mut self, id: u64, trace: Attributes) {
-        self.requests.next_trace = Some((id, trace));
+    fn note_headers(&mut self, id: u64, headers: RequestHeaders) {
+        self.requests.next_headers = Some((id, headers));
     }
 
     fn record_forgettings(&mut self) {

@@ -51,7 +51,7 @@ impl<S: Service> Machine for Instance<S> {
     forward_to!(inner: holds_unauthorized, logs_replaced, undeclared, failing_timers, known_types);
     forward_to!(inner: has_personal_fields, has_read_models, stale_read_model, has_failing_read_model);
     forward_to!(inner: keep_data_in, allow_early_deliveries, record_forgettings);
-    forward_to!(inner: record_times, catch_panics, trace_request, check_invariants, digest);
+    forward_to!(inner: record_times, catch_panics, note_headers, check_invariants, digest);
 
     fn handle_input(&mut self, now: Now, input: Input) {
         self.inner.handle_input(now, input);

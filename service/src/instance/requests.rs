@@ -15,6 +15,7 @@
 //! that all hold at one position of the log (see `snapshots`).
 
 mod publishing;
+mod repeats;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -23,16 +24,12 @@ use std::{
 
 pub use dacapo_core::bookkeeping::REQUEST_ANSWERED;
 use dacapo_core::{
-    Attributes, Event, Key, NewEvent, Position, Timestamp, Version,
-    marks::instance as marks,
-    personal::{FORGOTTEN, annex},
-    planted::Bug,
-    recorded::{Answered, ExpiredRepeat, Recorded},
+    Key, NewEvent, Position, Timestamp, Version,
     underway::{self, About, Doing},
     wire::{Events, Head, Publish, Read, ReadWhat},
 };
-use serde::{Deserialize, Serialize};
 
+pub use self::repeats::RequestHeaders;
 use super::{
     AnyInstance, Output, Purpose, Waiter,
     context::{HandlerRun, Step},
@@ -51,21 +48,6 @@ const LOOK_UPS_OPEN_MAX: usize = 64;
 
 pub(crate) const NEEDS_IDEMPOTENCY_KEY: &str = "this request changes something, so it needs an Idempotency-Key header: any \
     text that you do not use for another request; repeat the request with the same one if its outcome is unknown";
-
-/// The data of a `RequestAnswered` event.
-#[derive(Debug, Serialize, Deserialize)]
-struct RequestAnswered {
-    /// The hash of the request's content. It detects a different request with the same idempotency key.
-    hash: String,
-    /// The same with the secrets, if there are any.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    secret_hash: Option<String>,
-    status: u16,
-    body: String,
-    /// A record of the request itself. A retry is answered without it.
-    #[serde(skip_deserializing, skip_serializing_if = "Option::is_none")]
-    request: Option<Recorded>,
-}
 
 /// How far the handling of a request has got.
 #[derive(Debug, Clone, PartialEq, Hash)]
@@ -97,8 +79,7 @@ struct OpenRequest {
     request: Arc<Request>,
     /// None without an idempotency key, and for a GET until it emits something.
     identity: Option<RequestIdentity>,
-    /// The trace that its events belong to.
-    trace: Attributes,
+    headers: RequestHeaders,
     arrival: Moment,
     deadline: Timestamp,
     phase: Phase,
@@ -143,8 +124,9 @@ pub(super) struct Requests {
     queue: BTreeSet<(u64, u64)>,
     /// The requests that have ended or restarted since the last run. Their keys are free for others.
     pub(super) released: Vec<Waiter>,
-    /// The id and the trace of the request that comes next.
-    pub(super) next_trace: Option<(u64, Attributes)>,
+    /// The id and the headers of the request that comes next.
+    pub(super) next_headers: Option<(u64, RequestHeaders)>,
+    has_warned_of_replacement: bool,
 }
 
 impl Requests {
@@ -255,14 +237,14 @@ impl AnyInstance {
         let arrival = Moment { input: self.input, at: self.now.monotonic };
         let deadline = self.now.monotonic + self.config.request_deadline;
         let (awaited_heads, needed_keys) = (Vec::new(), BTreeSet::new());
-        let own_trace = self.requests.next_trace.take_if(|(traced_id, _)| *traced_id == id);
-        let trace = own_trace.map_or_default(|(_, trace)| trace);
+        let own_headers = self.requests.next_headers.take_if(|(next_id, _)| *next_id == id);
+        let headers = own_headers.map_or_default(|(_, headers)| headers);
         self.requests.open.insert(
             id,
             OpenRequest {
                 request,
                 identity,
-                trace,
+                headers,
                 arrival,
                 deadline,
                 phase,
@@ -284,9 +266,13 @@ impl AnyInstance {
     }
 
     fn respond(&mut self, id: u64, response: Response) {
+        self.respond_as(id, response, false);
+    }
+
+    fn respond_as(&mut self, id: u64, response: Response, is_repeat: bool) {
         self.requests.end(id);
         if !self.take_tick_response(id, &response) {
-            self.outputs.push_back(Output::Respond { id, response });
+            self.outputs.push_back(Output::Respond { id, response, is_repeat });
         }
     }
 
@@ -378,15 +364,14 @@ impl AnyInstance {
         }
         // After a refusal, the service's `inconsistent` runs instead of the route, and the route's response is kept.
         let refused = self.requests.open.get(&id).and_then(|open| open.refused.clone());
-        let was_refused = refused.is_some();
         self.step = Step { waiter: Some(Waiter::Request(id)), arrival };
         let about = About::Route(request.route);
         let activity = || Doing { host: self.config.name.clone(), verb: "answers", about };
         self.begin_route_invocation(&request);
-        let (result, mut ran) = self.run_code(|service, context| match refused {
+        let (result, mut ran) = self.run_code(|service, context| match &refused {
             Some((events, response)) => {
-                let inconsistent = Inconsistent { request: &request, events: &events };
-                service.inconsistent(&inconsistent, context).map(|()| response)
+                let inconsistent = Inconsistent { request: &request, events };
+                service.inconsistent(&inconsistent, context).map(|()| response.clone())
             }
             None => underway::calling(activity, || match self.timers.tick(id, &request) {
                 Some(tick) => service.tick(&tick, context).map(|()| Response::json(200, &())),
@@ -404,7 +389,7 @@ impl AnyInstance {
         }
         self.fetches.want_all(&ran.missing, Waiter::Request(id));
         self.end_turn(Waiter::Request(id), &ran, result.as_ref().err());
-        let is_unreplaced = was_refused && result.is_ok() && ran.emitted.is_empty();
+        let is_unreplaced = result.is_ok() && refused.is_some_and(|(events, _)| !emits_again(&ran, &events));
         let at_least = ran.at_least.max(request.at_least.unwrap_or_default());
         // A run that has lacked something is void. Each `waits_` function that returns `true` sees to it that the request is woken.
         let response = match result {
@@ -426,8 +411,15 @@ impl AnyInstance {
             Ok(response) => response,
         };
         self.queries.forget(&ran.queried);
-        // With nothing in place of the refused events, the route's response would report what has not happened.
+        // Without the refused events, the route's response would report what has not happened.
         if is_unreplaced {
+            if !ran.emitted.is_empty() && !std::mem::replace(&mut self.requests.has_warned_of_replacement, true) {
+                tracing::warn!(
+                    route = request.route,
+                    "what was sent in place of a route's refused events is dropped, since it lacks them, and the route runs \
+                     again; let the route decide what a conflict leads to"
+                );
+            }
             self.requests.open.entry(id).and_modify(|open| open.refused = None);
             return self.runnable.push_back(Waiter::Request(id));
         }
@@ -493,42 +485,11 @@ impl AnyInstance {
         self.requests.look_ups -= 1;
         self.runnable.extend(self.requests.queue.pop_first().map(|(_, id)| Waiter::Request(id)));
         let Some(open) = self.requests.open.get(&id) else { return };
-        let (Some(identity), Phase::LookUp { .. }) = (&open.identity, &open.phase) else { return };
-        let Some(event) = page.events.first() else { return self.set_phase(id, Phase::Run) };
-        if let Some(response) = self.response_without_contents(event) {
-            return self.respond(id, response);
+        match (&open.phase, page.events.first()) {
+            (Phase::LookUp { .. }, Some(record)) => self.respond_from_log(id, record),
+            (Phase::LookUp { .. }, None) => self.set_phase(id, Phase::Run),
+            _ => {}
         }
-        let is_same = |RequestAnswered { hash, secret_hash, .. }: &RequestAnswered| {
-            (*hash == identity.hash || self.is_digest_of(&open.request, hash))
-                && secret_hash.as_ref().is_none_or(|it| *it == identity.secret_hash(&open.request))
-        };
-        let response = match event.data.to::<RequestAnswered>() {
-            Ok(answered) if event.event_type.as_str() == REQUEST_ANSWERED && is_same(&answered) => {
-                self.mark(marks::REQUEST_FROM_LOG);
-                Response { status: answered.status, body: answered.body, position: Some(event.position) }
-            }
-            Ok(_) if event.event_type.as_str() == REQUEST_ANSWERED => Response::error(
-                422,
-                "this Idempotency-Key was used with another request; use a new one for each different request",
-            ),
-            _ => Response::error(500, "a foreign event stands where the answer belongs; use another Idempotency-Key"),
-        };
-        self.respond(id, response);
-    }
-
-    /// The response to a request whose record has lost its contents. The two requests cannot be compared any more. If a person was
-    /// forgotten, it is the first status alone. After an expiry it may well be another request, and a secret may be wrong.
-    fn response_without_contents(&self, record: &Event) -> Option<Response> {
-        record.attributes.get(FORGOTTEN)?;
-        let answered = Answered::of(record)?;
-        let has_expired = record.attributes.get(annex::ABSENCE).is_some();
-        let had_secret = record.data.to::<RequestAnswered>().is_ok_and(|it| it.secret_hash.is_some());
-        let response = if (has_expired || had_secret) && !self.config.planted.is(Bug::ExpiredRequestSucceeds) {
-            Response::json(ExpiredRepeat::STATUS, &ExpiredRepeat::of(&answered))
-        } else {
-            Response::json(answered.status, &serde_json::json!({ FORGOTTEN: true }))
-        };
-        Some(Response { position: Some(record.position), ..response })
     }
 
     pub(super) fn on_throttle_lifted(&mut self) {
@@ -576,6 +537,14 @@ impl AnyInstance {
         }
         format!("the request has waited too long for {}{conflicts}; repeat it", self.awaited_by(Waiter::Request(id)))
     }
+}
+
+/// Whether a run has emitted each of these events, in their order, and perhaps others.
+fn emits_again(ran: &HandlerRun, refused: &[NewEvent]) -> bool {
+    let mut emitted = ran.emitted.iter();
+    refused.iter().all(|event| {
+        emitted.any(|it| it.event_type == event.event_type && it.key == event.key && it.data == event.data)
+    })
 }
 
 /// A refusal drops the events of its run, unless the run says otherwise.

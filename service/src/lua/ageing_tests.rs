@@ -297,21 +297,21 @@ fn the_view_has_the_value_of_a_state_that_was_folded_without_other_keys() {
 }
 
 #[test]
-fn a_store_without_the_states_of_linked_keys_is_followed_again_and_keeps_what_listeners_wrote() {
-    for (fold, position) in [("redis:set(key, redis:get('rate') or 1)", 0), ("redis:set(key, 1)", 1)] {
-        let folder = Scratch::new("ageing");
-        let path = folder.join("state.db");
-        let open = || script(fold, "1", false).kept_at(&StateAt::Sqlite(path.clone()), "shop-1", None).unwrap();
-        open().follow(&event("Unheard", "k", 1, 1));
-        assert_eq!(open().gathered().position(), Position(1));
-        let as_older = "DELETE FROM state WHERE key = char(2) || 'linked with states'; INSERT INTO live (key, value) VALUES ('seen', '7')";
-        rusqlite::Connection::open(&path).unwrap().execute_batch(as_older).unwrap();
-        for _ in 0..2 {
-            let service = open();
-            let gathered = service.gathered();
-            assert_eq!(gathered.position(), Position(position), "{fold}");
-            assert_eq!(gathered.live("seen").and_then(super::store::Live::value), Some(Arc::new(json!(7))));
-        }
+fn a_store_of_an_older_release_is_followed_again_and_keeps_what_listeners_wrote() {
+    let folder = Scratch::new("ageing");
+    let path = folder.join("state.db");
+    let open =
+        || script("redis:set(key, 1)", "1", false).kept_at(&StateAt::Sqlite(path.clone()), "shop-1", None).unwrap();
+    open().follow(&event("Unheard", "k", 1, 1));
+    assert_eq!(open().gathered().position(), Position(1));
+    let as_older = "UPDATE state SET key = char(2) || 'marked until' WHERE key = char(2) || 'all marked until';
+                    INSERT INTO live (key, value) VALUES ('seen', '7')";
+    rusqlite::Connection::open(&path).unwrap().execute_batch(as_older).unwrap();
+    for _ in 0..2 {
+        let service = open();
+        let gathered = service.gathered();
+        assert_eq!(gathered.position(), Position::ZERO);
+        assert_eq!(gathered.live("seen").and_then(super::store::Live::value), Some(Arc::new(json!(7))));
     }
 }
 

@@ -34,6 +34,8 @@ pub(super) struct Intent {
     pub(super) guards: BTreeSet<Key>,
     /// The names that `redis:get` has read. Those that are states of keys are guarded too.
     pub(super) reads: BTreeSet<String>,
+    /// Those of them that the call has written afterwards.
+    pub(super) writes: BTreeSet<String>,
     pub(super) numbers: Vec<CounterChange>,
 }
 
@@ -46,24 +48,20 @@ impl Intent {
 
     pub(super) fn of(run: &Run) -> Self {
         let (sends, guards, reads) = (run.sends.clone(), run.guards.clone(), run.guarded_reads.clone());
-        Self { sends, guards, reads, numbers: run.numbers.values().cloned().collect() }
-    }
-
-    /// That of a listener. It sees the key of its event as of that event or later, so reading that key demands nothing.
-    pub(super) fn of_listener(run: &Run, handled: &Event) -> Self {
-        let mut intent = Self::of(run);
-        intent.reads.remove(handled.key.as_str());
-        intent
+        let writes = reads.iter().filter(|name| run.writes.contains_key(*name)).cloned().collect();
+        Self { sends, guards, reads, writes, numbers: run.numbers.values().cloned().collect() }
     }
 }
 
 impl Run {
-    /// Whether the commit of a listener's call guards a key that it has read.
+    /// Whether the commit of a listener's call guards a key that it has read. If the listener sends nothing, its own key needs no
+    /// guard: it has seen that key as of its event or later, so it could have ended then.
     pub(super) fn listener_guards(&self, key: &Key, handled: &Event) -> bool {
+        let is_read = self.guarded_reads.contains(key.as_str());
         if *key == handled.key {
-            self.guarded_keys().any(|it| it == key)
+            (is_read && !self.sends.is_empty()) || self.guarded_keys().any(|it| it == key)
         } else {
-            self.guarded_reads.contains(key.as_str())
+            is_read
         }
     }
 }
@@ -310,7 +308,7 @@ impl LuaService {
             });
             outcome.result.map_err(to_interrupt)?;
             let is_sent_again = |sent: &SentEvent| sent.event_type == event.event_type && sent.key == event.key;
-            if outcome.run.reads.is_empty() && outcome.run.sends.iter().any(is_sent_again) {
+            if outcome.run.guarded_reads.is_empty() && outcome.run.sends.iter().any(is_sent_again) {
                 // That would bypass the route's checks. With nothing in the event's place, the route runs again.
                 return Ok(Intent::default());
             }

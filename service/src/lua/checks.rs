@@ -56,7 +56,7 @@ impl Warnings {
 
 pub(super) fn preview(value: Option<&Arc<Value>>) -> String {
     const CHARS_MAX: usize = 200;
-    let text = value.map_or_else(|| "nothing".to_owned(), ToString::to_string);
+    let text = value.map_or_else(|| "nothing".to_owned(), |it| super::state_numbers::to_json(it));
     if text.chars().count() > CHARS_MAX {
         format!("{}…", text.chars().take(CHARS_MAX).collect::<String>())
     } else {

@@ -1,6 +1,7 @@
 //! *Gathered* state depends on events of several keys (a user's list of accounts, a counter). The rebuild handlers compute it
 //! from the whole log, in order. A name is *foreign* if the events of another key write it.
 //! A name is *linked* if it cannot be folded again from its own key's events alone. A hidden *mark* records that.
+//! Another records the *source* of a foreign name: the one key whose events write it, if it is named after that key.
 //!
 //! Every instance follows the log by itself, so all have the same values at the same position. The state of a single
 //! key is read from that key's own events instead, which is more recent. A state store saves these values with their
@@ -48,11 +49,8 @@ pub(super) fn is_hidden(name: &str) -> bool {
     name.starts_with('\u{2}')
 }
 
-/// The hidden value that says up to which position [linked keys](super::refolding) are marked.
-pub(super) const MARKED_UNTIL: &str = "\u{2}marked until";
-
-/// A further mark, which comes with those of a release that also records the states of linked keys.
-const HAS_STATES: &str = "\u{2}linked with states";
+/// The hidden value that says up to which position [linked keys](super::refolding) and sources are marked.
+pub(super) const MARKED_UNTIL: &str = "\u{2}all marked until";
 
 /// The prefix of the names of the marks of linked keys.
 pub(super) const LINKED: &str = "\u{2}linked ";
@@ -65,6 +63,17 @@ fn link_mark(name: &str) -> String {
 /// Names the hidden value that holds a key's state while that differs from the key's gathered value: a list of one or none.
 fn name_of_state(key: &str) -> String {
     hidden("state", key)
+}
+
+fn name_of_source(name: &str) -> String {
+    hidden("source", name)
+}
+
+/// Whether a name has this key as a whole part, as `balance:acc-1` has `acc-1`, and `balance:acc-12` has not.
+pub(super) fn is_named_after(name: &str, key: &Key) -> bool {
+    name.match_indices(key.as_str()).any(|(at, part)| {
+        !name[..at].ends_with(char::is_alphanumeric) && !name[at + part.len()..].starts_with(char::is_alphanumeric)
+    })
 }
 
 fn name_of_found(position: Position) -> String {
@@ -103,7 +112,7 @@ pub(super) struct GatheredView {
     found_names: BTreeSet<String>,
     /// The latest events whose rebuild handlers have failed.
     failed: BTreeSet<Position>,
-    /// Whether a part of the log was followed without marking linked keys.
+    /// Whether a part of the log was followed without marks.
     lacks_marks: bool,
     /// Whether the state of any key has differed from its gathered value. It saves most scripts a look-up for each event.
     has_differing_states: bool,
@@ -172,10 +181,9 @@ impl GatheredView {
         Some(After(stored.get(0).cloned().map(Arc::new)))
     }
 
-    /// Whether an older release has followed events that may have made a key's state differ.
-    pub(super) fn may_lack_states(&self) -> bool {
-        let may_have_links = || self.lacks_marks || !self.tables.names(LINKED).is_empty();
-        self.position > Position::ZERO && self.value(HAS_STATES).is_none() && may_have_links()
+    /// Whether an older release has followed a part of the log.
+    pub(super) fn lacks_marks(&self) -> bool {
+        self.lacks_marks
     }
 
     /// Records the value of a key's own state after the latest event.
@@ -197,6 +205,33 @@ impl GatheredView {
     /// Whether reads of this key are answered from the gathered state, and not from the key's own state.
     pub(super) fn is_foreign(&self, key: &str) -> bool {
         self.tables.is_foreign(key)
+    }
+
+    /// The only key whose events have written a foreign name, if that is named after it.
+    pub(super) fn source(&self, name: &str) -> Option<Key> {
+        Key::new(self.value(&name_of_source(name))?.as_str()?).ok()
+    }
+
+    fn set_source(&mut self, name: &str, source: Option<&Key>, change: &mut Change) {
+        let value = source.map(|key| Arc::new(key.as_str().into()));
+        self.tables.set(name_of_source(name), value.clone());
+        change.values.push((name_of_source(name), value));
+    }
+
+    /// Records that an event of the key `writer` writes this name.
+    fn note_writer(&mut self, name: &str, writer: &Key, change: &mut Change) {
+        if self.is_foreign(name) {
+            if self.source(name).is_some_and(|source| source != *writer) {
+                self.set_source(name, None, change);
+            }
+        } else if name != writer.as_str() {
+            let has_own_events = Key::new(name).is_ok_and(|key| self.version(&key) > Version::ZERO);
+            if is_named_after(name, writer) && !has_own_events {
+                self.set_source(name, Some(writer), change);
+            }
+            self.tables.make_foreign(name);
+            change.foreign.push(name.to_owned());
+        }
     }
 
     pub(super) fn has_foreign(&self) -> bool {
@@ -244,8 +279,8 @@ impl GatheredView {
         let mut change =
             Change { position: event.position, version: Some((event.key.clone(), event.version)), ..Change::default() };
         for (key, value) in writes {
-            if key != event.key.as_str() && !is_hidden(&key) && self.tables.make_foreign(&key) {
-                change.foreign.push(key.clone());
+            if !is_hidden(&key) {
+                self.note_writer(&key, &event.key, &mut change);
             }
             // The log's value replaces what a listener wrote, unless the event is only being followed again.
             if event.position > self.refollow_until && self.live.remove(&key).is_some() {
@@ -281,7 +316,7 @@ impl GatheredView {
         if !self.lacks_marks && !self.tables.is_in_memory(&mark) {
             let value = Some(Arc::new(Value::Bool(true)));
             self.tables.set(mark.clone(), value.clone());
-            change.values.extend([(HAS_STATES.to_owned(), value.clone()), (mark, value)]);
+            change.values.push((mark, value));
         }
     }
 
@@ -300,9 +335,11 @@ impl GatheredView {
         Change { position: self.position, values: values.into_iter().collect(), ..Change::default() }
     }
 
-    /// Makes later reads of this key use the gathered state.
+    /// Makes later reads of this key use the gathered state. Its own events are still the only ones that write it.
     pub(super) fn make_foreign(&mut self, key: &Key, change: &mut Change) {
-        if self.tables.make_foreign(key.as_str()) {
+        if !self.is_foreign(key.as_str()) {
+            self.set_source(key.as_str(), Some(key), change);
+            self.tables.make_foreign(key.as_str());
             change.foreign.push(key.to_string());
         }
     }

@@ -15,9 +15,14 @@ use serde_json::{
 /// A float holds every number with this many digits.
 const FLOAT_DIGITS: usize = 15;
 
-/// The long numbers that a call has received, by the bits of their floats.
+/// The numbers that a call has received as floats.
 #[derive(Debug, Default)]
-pub(super) struct LongNumbers(BTreeMap<u64, LongNumber>);
+pub(super) struct LongNumbers {
+    /// The long ones, by the bits of their floats.
+    long: BTreeMap<u64, LongNumber>,
+    /// The others. One may share its float with a long number that comes later.
+    short: Vec<f64>,
+}
 
 #[derive(Debug)]
 struct LongNumber {
@@ -29,24 +34,32 @@ struct LongNumber {
 impl LongNumbers {
     /// Notes the long numbers in a JSON text.
     pub(super) fn note(&mut self, json: &str) {
-        if !has_long_number(json) {
+        for (text, float) in floats(json) {
+            if !is_long(text, float) {
+                self.short.push(float);
+                continue;
+            }
+            let first = || LongNumber { text: text.to_owned(), twin: None };
+            let received = self.long.entry(float.to_bits()).or_insert_with(first);
+            if significant_digits(&received.text) != significant_digits(text) {
+                received.twin = Some(text.to_owned());
+            }
+        }
+        if self.long.is_empty() {
             return;
         }
-        for (text, float) in floats(json).filter(|(text, float)| is_long(text, *float)) {
-            self.0.entry(float.to_bits()).or_insert_with(|| LongNumber { text: text.to_owned(), twin: None });
-        }
-        for (text, float) in floats(json) {
-            if let Some(received) = self.0.get_mut(&float.to_bits())
-                && significant_digits(&received.text) != significant_digits(text)
+        for float in &self.short {
+            if let Some(received) = self.long.get_mut(&float.to_bits())
+                && significant_digits(&received.text) != significant_digits(&format!("{float:e}"))
             {
-                received.twin = Some(text.to_owned());
+                received.twin = Some(format!("{float:?}"));
             }
         }
     }
 
     /// Writes a script's value as JSON, with the digits that were received.
     pub(super) fn write(&self, value: &Value) -> Result<Data, String> {
-        if self.0.is_empty() {
+        if self.long.is_empty() {
             return Ok(Data::of(value));
         }
         let mut json = Vec::new();
@@ -56,30 +69,26 @@ impl LongNumbers {
 
     /// Replaces each long number by a string of its digits, for a path, a header or a form.
     pub(super) fn quote(&self, value: &mut Value) -> Result<(), String> {
+        self.replace(value, &|digits| Ok(digits.into()))
+    }
+
+    /// Replaces each long number by what `by` makes of its digits.
+    pub(super) fn replace(&self, value: &mut Value, by: &impl Fn(&str) -> Result<Value, String>) -> Result<(), String> {
         match value {
-            Value::Array(items) => items.iter_mut().try_for_each(|item| self.quote(item))?,
-            Value::Object(fields) => fields.values_mut().try_for_each(|field| self.quote(field))?,
+            _ if self.long.is_empty() => {}
+            Value::Array(items) => items.iter_mut().try_for_each(|item| self.replace(item, by))?,
+            Value::Object(fields) => fields.values_mut().try_for_each(|field| self.replace(field, by))?,
             _ => {
                 if let Some(received) = self.find(value) {
-                    *value = received.digits()?.into();
+                    *value = by(received.digits()?)?;
                 }
             }
         }
         Ok(())
     }
 
-    /// Returns a whole number in the value, such as an id, that a state would round. A fraction is a float there, as in any sum.
-    pub(super) fn lost_in_state(&self, value: &Value) -> Option<&str> {
-        match value {
-            _ if self.0.is_empty() => None,
-            Value::Array(items) => items.iter().find_map(|item| self.lost_in_state(item)),
-            Value::Object(fields) => fields.values().find_map(|field| self.lost_in_state(field)),
-            _ => self.find(value).map(|it| it.text.as_str()).filter(|text| is_whole(text)),
-        }
-    }
-
     fn find(&self, value: &Value) -> Option<&LongNumber> {
-        self.0.get(&value.as_f64().filter(|_| value.is_f64())?.to_bits())
+        self.long.get(&value.as_f64().filter(|_| value.is_f64())?.to_bits())
     }
 }
 
@@ -94,7 +103,7 @@ impl LongNumber {
 
 impl Formatter for &LongNumbers {
     fn write_f64<W: io::Write + ?Sized>(&mut self, writer: &mut W, float: f64) -> io::Result<()> {
-        match self.0.get(&float.to_bits()) {
+        match self.long.get(&float.to_bits()) {
             Some(received) => writer.write_all(received.digits().map_err(io::Error::other)?.as_bytes()),
             None => CompactFormatter.write_f64(writer, float),
         }
@@ -145,6 +154,10 @@ fn is_long(text: &str, float: f64) -> bool {
         && (is_whole(text) || significant_digits(text) != significant_digits(&format!("{float:e}")))
 }
 
+pub(super) fn is_long_fraction(text: &str) -> bool {
+    !is_whole(text) && text.parse().is_ok_and(|float| is_long(text, float))
+}
+
 fn is_whole(text: &str) -> bool {
     !text.contains(['.', 'e', 'E'])
 }
@@ -186,10 +199,9 @@ mod tests {
     }
 
     #[test]
-    fn a_state_takes_a_long_fraction_and_no_long_id() {
-        for (json, is_lost) in [("33.333333333333333333333333333", false), ("18446744073709551616", true)] {
-            let seen = Value::from(json.parse::<f64>().unwrap());
-            assert_eq!(noted(json).lost_in_state(&seen).is_some(), is_lost, "{json}");
-        }
+    fn a_number_of_an_event_and_one_of_a_state_may_share_a_float_too() {
+        let mut numbers = noted(r#"{"amount":1.0}"#);
+        numbers.note("1.000000000000000001");
+        assert!(numbers.write(&1.0.into()).is_err_and(|why| why.contains("1.000000000000000001 and 1.0")));
     }
 }

@@ -32,7 +32,7 @@ impl Machine for LuaMachine {
         instance: allow_early_deliveries, catching_up, check_invariants, digest,
         failing_timers, has_personal_fields, header_names, holds_unauthorized, incarnation, key_lifetime,
         known_types, logs_replaced, outsides, record_times,
-        record_forgettings, routes, timers, trace_request, undeclared
+        record_forgettings, routes, timers, note_headers, undeclared
     }
 
     fn handle_input(&mut self, now: Now, input: Input) {

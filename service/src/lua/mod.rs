@@ -10,10 +10,11 @@
 //! | `state`, `gathered`, `tables`, `store` | the state of a key; state over several keys; their data in memory; saving state |
 //! | `former`, `late` | values before recent writes; listeners that run after those writes |
 //! | `calls`, `visible_state` | the arguments of calls; the state that a call sees |
+//! | `reads`, `guards` | what a call gets for a name; the keys that guard those names |
 //! | `service`, `machine` | the script as a [`Service`](crate::Service); timers |
 //! | `awaited` | the event that a request of a workload waits for |
 //! | `forms` | old forms of events |
-//! | `numbers`, `long_numbers` | counting, so that each number is given once; digits that Lua cannot hold |
+//! | `numbers`, `long_numbers`, `state_numbers` | counting, so that each number is given once; digits that Lua cannot hold, in a call and in a state |
 //! | `old` | scripts of the old platform, whose listeners and routes write the state |
 //! | `checks`, `sent_from` | checks of a script's determinism; the line that sent an event |
 //! | `declared` | workflows and invariants declared by a table; the absent fields that invariants read |
@@ -44,6 +45,7 @@ mod declared;
 mod former;
 mod forms;
 mod gathered;
+mod guards;
 mod http;
 mod judging;
 mod late;
@@ -62,6 +64,7 @@ mod sent_from;
 mod service;
 mod stack;
 mod state;
+mod state_numbers;
 mod store;
 mod tables;
 #[cfg(test)]

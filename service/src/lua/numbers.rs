@@ -160,8 +160,10 @@ impl LuaService {
         run: &Run,
         context: &mut Context<'_, LuaState>,
     ) -> Result<(), Interrupt> {
-        // A value that a rebuild handler writes comes from the log, so a guard may protect it.
-        let is_protected = self.gathered().value(name).is_some() && self.is_guarded(run);
+        // A value that the events of one key write is guarded with that key.
+        let source = self.gathered().source(name);
+        let is_own_state = !self.gathered().is_foreign(name) && self.gathered().value(name).is_some();
+        let is_protected = (source.is_some() || is_own_state) && self.is_guarded(run);
         if is_protected || !self.affects_sends(name, event, visible, run, context)? {
             return Ok(());
         }

@@ -156,9 +156,9 @@ impl LuaService {
         Ok(service.with_complete_view())
     }
 
-    /// Follows the log again if the store of an older release may lack the states of linked keys.
+    /// Follows the log again if an older release has written to the store. It lacks marks, and may have rounded numbers.
     fn with_complete_view(mut self) -> Self {
-        if !self.is_old && self.gathered().may_lack_states() {
+        if !self.is_old && self.gathered().lacks_marks() {
             tracing::info!(
                 target: "lua",
                 service = %self.name,
@@ -264,6 +264,32 @@ impl LuaService {
             let position = event.map_or(Position::ZERO, |event| event.position);
             checks::record(self, context, position, [(Check::Errors, Some(sentence.clone()))]);
         }
+    }
+
+    fn send_for_listener(
+        &self,
+        run: &Run,
+        event: &Event,
+        context: &mut Context<'_, LuaState>,
+    ) -> Result<(), Interrupt> {
+        let mut intent = Intent::of(run);
+        // Without rebuild handlers, no event changes a state.
+        if !run.listener_guards(&event.key, event) || self.vm.registered.rebuilds.is_empty() {
+            intent.reads.remove(event.key.as_str());
+        }
+        self.send_guarded(intent, Some(event), event.id.as_str(), context)
+    }
+
+    fn send_guarded(
+        &self,
+        mut intent: Intent,
+        handled: Option<&Event>,
+        cause: &str,
+        context: &mut Context<'_, LuaState>,
+    ) -> Result<(), Interrupt> {
+        self.guard_names(&mut intent, handled.map(|event| &event.key), context)
+            .inspect_err(|error| self.report(error, handled, context))?;
+        self.send(intent, cause, context)
     }
 
     /// Holds the writes that no rebuild handler rebuilds until the completion is committed.
@@ -393,7 +419,7 @@ impl Service for LuaService {
                 .listen_without_state(event, context)
                 .inspect_err(|error| self.report(error, Some(event), context))?
         {
-            return self.send(Intent::of_listener(&run, event), event.id.as_str(), context);
+            return self.send_for_listener(&run, event, context);
         }
         let mut visible = self.visible_state_or_report(event, context)?;
         let run = self
@@ -403,7 +429,7 @@ impl Service for LuaService {
             repeating(|| self.check_call(event, &visible, &run, context));
         }
         self.hold_writes(event, &run);
-        self.send(Intent::of_listener(&run, event), event.id.as_str(), context)
+        self.send_for_listener(&run, event, context)
     }
 
     fn settled(&self, position: Position) {
@@ -531,7 +557,7 @@ impl Service for LuaService {
         }
         let (response, intent) = answered;
         if response.status < 400 {
-            self.send(intent, &self.cause_of(request), context)?;
+            self.send_guarded(intent, None, &self.cause_of(request), context)?;
         } else {
             // A refusal is stored with guards on all that the route has read.
             intent.keep_whole(context);
@@ -610,6 +636,6 @@ impl Service for LuaService {
         self.begin_decision(context);
         let intent =
             self.call_receipts(inconsistent, context).inspect_err(|error| self.report(error, None, context))?;
-        self.send(intent, &self.cause_of(inconsistent.request), context)
+        self.send_guarded(intent, None, &self.cause_of(inconsistent.request), context)
     }
 }

@@ -12,12 +12,13 @@ use std::{
 };
 
 use dacapo_core::{Event, Position, Version};
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Serialize, Serializer};
 use serde_json::Value;
 
 use super::{
     former::Former,
     late::{Milestones, SharedBacklog},
+    state_numbers::{ExactState, to_json},
 };
 
 /// How many undo steps are kept. The fold is ahead of a listener by the key's open deliveries, which are rarely more than a few.
@@ -36,6 +37,7 @@ pub(super) struct Step {
 /// The state of one key.
 #[derive(Clone, Default, Serialize, Deserialize)]
 pub struct LuaState {
+    #[serde(serialize_with = "serialize_exactly")]
     pub(super) value: Option<Arc<Value>>,
     /// Why the state cannot be used: a rebuild handler failed.
     pub(super) broken: Option<Arc<str>>,
@@ -105,6 +107,11 @@ impl LuaState {
     }
 }
 
+#[expect(clippy::ref_option, reason = "serde passes the field")]
+fn serialize_exactly<S: Serializer>(value: &Option<Arc<Value>>, serializer: S) -> Result<S::Ok, S::Error> {
+    value.as_deref().map(ExactState).serialize(serializer)
+}
+
 impl Hash for LuaState {
     fn hash<H: Hasher>(&self, state: &mut H) {
         (&self.value, &self.broken).hash(state);
@@ -115,7 +122,7 @@ impl fmt::Debug for LuaState {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match (&self.broken, &self.value) {
             (Some(why), _) => write!(f, "broken: {why}"),
-            (None, Some(value)) => write!(f, "{value}"),
+            (None, Some(value)) => f.write_str(&to_json(value)),
             (None, None) => f.write_str("nothing"),
         }
     }

@@ -100,10 +100,9 @@ impl Tables {
         self.has_foreign && (self.foreign.contains(name) || self.fallback().is_some_and(|saved| saved.is_foreign(name)))
     }
 
-    /// Marks a name as foreign. Returns whether the store may not know that yet.
-    pub(super) fn make_foreign(&mut self, name: &str) -> bool {
+    pub(super) fn make_foreign(&mut self, name: &str) {
         self.has_foreign = true;
-        self.foreign.insert(name.to_owned())
+        self.foreign.insert(name.to_owned());
     }
 
     pub(super) fn rows_in_memory(&self) -> usize {

@@ -280,7 +280,7 @@ impl LuaService {
     /// Puts the sent events into the batch. Where a version is expected, it is that of the key's state.
     pub(super) fn send(&self, left: Intent, cause: &str, context: &mut Context<'_, LuaState>) -> Result<(), Interrupt> {
         left.keep_whole(context);
-        let Intent { sends, guards, reads, numbers } = left;
+        let Intent { sends, guards, reads, numbers, .. } = left;
         let demanding = sends.iter().filter(|sent| sent.demand != Demand::Nothing).map(|sent| &sent.key);
         let demanded: Vec<&Key> = demanding.chain(&guards).collect();
         context.states(demanded.iter().copied())?;

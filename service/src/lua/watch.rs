@@ -6,7 +6,7 @@
 use dacapo_core::{Event, Position};
 use mlua::IntoLuaMulti as _;
 
-use super::{LuaService, LuaSettings, Script, ScriptError, judging::check, value};
+use super::{LuaService, LuaSettings, Script, ScriptError, judging::check, state_numbers, value};
 use crate::service::Service as _;
 
 /// Checks the invariants that a script declares for its state.
@@ -41,10 +41,12 @@ impl LuaWatch {
         let Some(handler) = vm.registered.invariants.get(name) else { return Ok(()) };
         for (key, value) in change.values {
             let Some(value) = value.filter(|_| !super::gathered::is_hidden(&key)) else { continue };
+            let seen = state_numbers::rounded(&value, &mut |_| {});
             let verdict =
-                check(vm, handler, event.time, |lua| (key.as_str(), value::to_lua(lua, &value)?).into_lua_multi(lua));
+                check(vm, handler, event.time, |lua| (key.as_str(), value::to_lua(lua, &seen)?).into_lua_multi(lua));
             verdict.map_err(|why| {
                 let (event_type, on, version) = (&event.event_type, &event.key, event.version);
+                let value = state_numbers::to_json(&value);
                 format!("{key} is {value} after {event_type} on {on}@{version}: {why}")
             })?;
         }

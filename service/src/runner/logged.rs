@@ -172,7 +172,7 @@ impl Logger {
 impl Machine for LoggingMachine {
     crate::forward_to! {
         machine: allow_early_deliveries, catch_panics, catching_up, check_invariants, digest,
-        failing_timers, failure, has_failing_read_model, incarnation, logs_replaced, routes, stale_read_model, trace_request,
+        failing_timers, failure, has_failing_read_model, incarnation, logs_replaced, routes, stale_read_model, note_headers,
         undeclared
     }
 
@@ -202,7 +202,7 @@ impl Machine for LoggingMachine {
                 self.logger.passed_over = counts.then(|| PassedOver::new(hello));
             }
             Output::Send(ToBus::Nack(nack)) => self.logger.log_nack(nack),
-            Output::Respond { id, response } => self.logger.log_response(*id, response),
+            Output::Respond { id, response, .. } => self.logger.log_response(*id, response),
             Output::Close => self.logger.notices = None,
             _ => {}
         }

@@ -5,6 +5,7 @@ mod common;
 mod one_shelf;
 mod replaced_log;
 mod runner;
+mod script_guards;
 mod state_stores;
 mod typed;
 mod unwinding;

@@ -70,7 +70,7 @@ impl Played {
             match output {
                 Output::Connect => self.tell(Input::Connected),
                 Output::Send(frame) => self.answer(frame),
-                Output::Respond { id, response } => {
+                Output::Respond { id, response, .. } => {
                     self.answers.insert(id, serde_json::from_str(&response.body).expect("is JSON"));
                 }
                 Output::Close | Output::Record(_) | Output::Exit => {}

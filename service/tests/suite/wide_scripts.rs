@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 const KEYS: u64 = 300;
 
-fn fixture_of(text: &str) -> Fixture<LuaService> {
+pub(crate) fn fixture_of(text: &str) -> Fixture<LuaService> {
     Fixture::of(LuaService::load(&Script::of("shelf.lua", text), &LuaSettings::default()).expect("it loads"))
 }
 

@@ -62,6 +62,18 @@ fn a_balance_that_is_read_without_guard_is_found() {
 }
 
 #[test]
+fn a_balance_that_is_named_after_its_key_is_guarded_with_that_key() {
+    let mut named =
+        PURSES.replace(", false, correlation", ", true, correlation").replace(", false, nil", ", true, nil");
+    for call in ["redis:get(", "redis:set("] {
+        named = named.replace(call, &format!("{call}'balance:' .. "));
+    }
+    assert_eq!(first_failure(&scenario(&named), dacapo_testkit::repeats(8, 60)), None);
+    let wrong = scenario(&named.replace("redis:get(", "redis:get_unguarded("));
+    is_found(&wrong, "no_purse_owes", &["PaidOut on purse-"]);
+}
+
+#[test]
 fn a_rebuild_handler_that_adds_where_it_should_subtract_is_found() {
     let wrong = planted("bus:add_rebuild_handler(\"PaidOut\", went)", "bus:add_rebuild_handler(\"PaidOut\", came)");
     is_found(&wrong, "rebuild_equals_live", &["the listener", "the rebuild handler", "purses.lua:"]);
@@ -93,12 +105,12 @@ fn an_effect_outside_the_transaction_is_found() {
 }
 
 #[test]
-fn a_receipt_that_is_answered_by_sending_again_with_any_is_found() {
-    let wrong = planted(
+fn a_receipt_listener_that_sends_again_without_a_guard_cannot_overdraw() {
+    let careless = planted(
         "bus:send(\"PaymentAsked\", \"again-\" .. correlation, true, nil, { from = key, pence = data.pence })",
         "redis:get_unguarded(key) bus:send(event_type, key, true, correlation, data)",
     );
-    is_found(&wrong, "no_purse_owes", &["PaidOut on purse-", "sent at purses.lua:34"]);
+    assert_eq!(first_failure(&careless, dacapo_testkit::repeats(8, 60)), None);
 }
 
 #[test]

@@ -4,7 +4,7 @@ use dacapo_core::{
     Event, EventType, NewEvent, Position, Receipt, Refusal, marks::instance as marks, planted::Bug, wire::Head,
 };
 
-use super::{NEEDS_IDEMPOTENCY_KEY, Phase, REQUEST_ANSWERED, RequestAnswered};
+use super::{NEEDS_IDEMPOTENCY_KEY, Phase, REQUEST_ANSWERED};
 use crate::{
     instance::{
         AnyInstance, Waiter,
@@ -30,10 +30,7 @@ impl AnyInstance {
         };
         let open = &self.requests.open[&id];
         let request = self.build_record(&open.request, &ran, &response, open.refused.is_some());
-        let hash = self.digest_without_secrets(&open.request);
-        let secret_hash = self.secret_hash(&open.request, &identity, &hash, &response);
-        let answered =
-            RequestAnswered { hash, secret_hash, status: response.status, body: response.body.clone(), request };
+        let answered = self.answered(open, &identity, &response, request);
         ran.emitted.push(EmittedEvent {
             event_type: EventType::of(REQUEST_ANSWERED),
             key: identity.key.clone(),
@@ -61,7 +58,7 @@ impl AnyInstance {
         let Some(open) = self.requests.open.get_mut(&id) else { return };
         for event in &mut batch.events {
             event.correlation.get_or_insert_with(|| identity.correlation.clone());
-            event.attributes = std::mem::take(&mut event.attributes).caused_by(&open.trace);
+            event.attributes = std::mem::take(&mut event.attributes).caused_by(&open.headers.trace);
         }
         // The last event is the stored response. No run reads its key.
         let emitted = &batch.events[..batch.events.len() - 1];

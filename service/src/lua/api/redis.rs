@@ -9,10 +9,11 @@ use serde_json::Value;
 use super::{Host, fail, fail_for_key, line, method};
 use crate::lua::{
     caller::Caller,
+    checks::preview,
     gathered::is_hidden,
     old::HINT,
     run::{CallKind, ValueWrite},
-    value,
+    state_numbers, value,
     vm::is_old,
 };
 
@@ -28,20 +29,21 @@ pub(super) fn redis(lua: &Lua, host: &Host) -> mlua::Result<Table> {
             if is_guarded && run.kind.may_send() && run.reads.contains(&key) {
                 run.guarded_reads.insert(key);
             }
+            let Some(value) = value else { return Ok(LuaValue::Nil) };
+            let mut long_numbers = Vec::new();
+            let seen = state_numbers::rounded(&value, &mut |digits| long_numbers.push(digits.to_owned()));
+            run.long_numbers.note(&long_numbers.join(","));
             drop(run);
-            value.map_or(Ok(LuaValue::Nil), |value| value::to_lua(lua, &value))
+            value::to_lua(lua, &seen)
         })?;
     }
     let at = host.clone();
     method(lua, &redis, "redis:set(key, table)", move |lua, arguments| {
         let key = arguments.text()?;
-        let value = arguments.json()?;
-        let lost = at.shared.lock().long_numbers.lost_in_state(&value).map(str::to_owned);
-        if let Some(number) = lost {
-            return fail(
-                lua,
-                format!("redis:set would round {number}; save json.encode(number), which is a text of its digits"),
-            );
+        let mut value = arguments.json()?;
+        let exact = state_numbers::add_digits(&mut value, &at.shared.lock().long_numbers);
+        if let Err(why) = exact {
+            return fail(lua, why);
         }
         set(lua, &at, key, if value.is_null() { None } else { Some(Arc::new(value)) })
     })?;
@@ -61,7 +63,7 @@ pub(super) fn redis(lua: &Lua, host: &Host) -> mlua::Result<Table> {
         let Some(number) = number else {
             return fail(
                 lua,
-                format!("redis:incr needs a whole number, but {key} holds {}", previous.unwrap_or_default()),
+                format!("redis:incr needs a whole number, but {key} holds {}", preview(previous.as_ref())),
             );
         };
         write(lua, &at, key.clone(), Some(Arc::new(Value::from(number))))?;
@@ -107,7 +109,7 @@ fn get(lua: &Lua, host: &Host, key: &str) -> mlua::Result<Option<Arc<Value>>> {
     let value = read(lua, host, key)?;
     invocation::note(|open| {
         if host.shared.lock().kind.may_send() {
-            let state = value.as_ref().map_or_else(|| "nil".to_owned(), ToString::to_string);
+            let state = value.as_ref().map_or_else(|| "nil".to_owned(), |it| state_numbers::to_json(it));
             open.add_read(key, None, Some(&state), Caller::of(lua).stack(&host.script));
         }
     });

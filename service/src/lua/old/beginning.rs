@@ -65,7 +65,7 @@ impl Beginning {
 
     /// Consumes an output if it is the response to this request. Returns whether it was.
     pub(in crate::lua) fn consume(&mut self, output: &Output) -> bool {
-        let Output::Respond { id, response } = output else { return false };
+        let Output::Respond { id, response, .. } = output else { return false };
         let is_own = (IDS_START..=IDS_START + self.attempts).contains(id);
         if is_own && response.status >= 400 {
             tracing::warn!(target: "lua", "the script has not begun, and tries again: {}", response.body);

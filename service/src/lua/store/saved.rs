@@ -36,7 +36,7 @@ impl SavedRows {
 
     pub(in crate::lua) fn value(&self, name: &str) -> Option<Arc<Value>> {
         let text: String = self.query_one("SELECT value FROM state WHERE key = ?1", name)?;
-        self.ok_or_record(serde_json::from_str(&text).map_err(StoreError::from)).map(Arc::new)
+        self.ok_or_record(crate::lua::state_numbers::from_json(&text).map_err(StoreError::from)).map(Arc::new)
     }
 
     pub(in crate::lua) fn version(&self, key: &Key) -> Option<Version> {

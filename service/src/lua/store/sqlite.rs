@@ -21,7 +21,10 @@ use super::{
     scrub::{SPARE_TABLE, scrub},
     writer::{Backend, Writer},
 };
-use crate::service::Checkpoint;
+use crate::{
+    lua::state_numbers::{from_json, to_json},
+    service::Checkpoint,
+};
 
 /// The version of the tables below. A file with another version is recreated.
 const SCHEMA: i64 = 1;
@@ -168,7 +171,7 @@ fn load_rebuilt(connection: &Connection, snapshot: &mut Snapshot) -> Result<(), 
     let mut values = connection.prepare("SELECT key, value FROM state")?;
     for row in values.query_map([], |row| Ok((row.get::<_, String>(0)?, row.get::<_, String>(1)?)))? {
         let (key, text) = row?;
-        snapshot.values.insert(key, Arc::new(serde_json::from_str(&text)?));
+        snapshot.values.insert(key, Arc::new(from_json(&text)?));
     }
     let mut gathered = connection.prepare("SELECT key FROM gathered")?;
     snapshot.foreign = gathered.query_map([], |row| row.get(0))?.collect::<Result<_, _>>()?;
@@ -188,7 +191,7 @@ fn load_live(connection: &Connection) -> Result<Snapshot, StoreError> {
     let mut live = connection.prepare("SELECT key, value FROM live")?;
     for row in live.query_map([], |row| Ok((row.get::<_, String>(0)?, row.get::<_, Option<String>>(1)?)))? {
         let (key, text) = row?;
-        let value: Option<Value> = text.map(|text| serde_json::from_str(&text)).transpose()?;
+        let value: Option<Value> = text.map(|text| from_json(&text)).transpose()?;
         snapshot.live.insert(key, value.map(Arc::new).into());
     }
     Ok(snapshot)
@@ -221,7 +224,7 @@ impl Backend for File {
             for (key, entry) in &change.live {
                 match entry {
                     Some(live) => {
-                        let text = live.value().map(|value| value.to_string());
+                        let text = live.value().map(|value| to_json(&value));
                         let mut insert = transaction.prepare_cached("INSERT OR REPLACE INTO live VALUES (?1, ?2)")?;
                         insert.execute(params![key, text])?;
                     }
@@ -233,7 +236,7 @@ impl Backend for File {
             match value {
                 Some(value) => {
                     let mut insert = transaction.prepare_cached("INSERT OR REPLACE INTO state VALUES (?1, ?2)")?;
-                    insert.execute(params![key, serde_json::to_string(value)?])?;
+                    insert.execute(params![key, to_json(value)])?;
                 }
                 None => drop(transaction.prepare_cached("DELETE FROM state WHERE key = ?1")?.execute([key])?),
             }

@@ -136,7 +136,7 @@ impl Node {
                     self.closing = self.conn.is_some();
                     self.from_bus.clear();
                 }
-                Output::Respond { id, response } => outputs.answers.push((id, response)),
+                Output::Respond { id, response, .. } => outputs.answers.push((id, response)),
                 Output::Record(what) => outputs.records.push(what),
                 Output::Exit => {}
             }

@@ -4,10 +4,10 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use dacapo_core::{Key, Position, Version, digest::digest_of};
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
 
 use crate::lua::{
     gathered::{LINKED, MARKED_UNTIL},
+    state_numbers::{from_json, to_json},
     store::{Change, Live, Snapshot},
 };
 
@@ -107,7 +107,7 @@ impl Image {
     pub(super) fn snapshot(&self) -> Option<Snapshot> {
         let mut snapshot = Snapshot { position: self.position, ..Snapshot::default() };
         for (key, text) in self.texts(Part::Values) {
-            snapshot.values.insert(key.clone(), Arc::new(serde_json::from_str(text).ok()?));
+            snapshot.values.insert(key.clone(), Arc::new(from_json(text).ok()?));
         }
         if self.has_marks {
             snapshot.values.insert(MARKED_UNTIL.to_owned(), Arc::new(self.position.0.into()));
@@ -118,7 +118,7 @@ impl Image {
             snapshot.versions.insert(Key::new(key.as_str()).ok()?, Version(text.parse().ok()?));
         }
         for (key, text) in self.texts(Part::Live) {
-            let value: Option<Value> = serde_json::from_str(text).ok()?;
+            let value = Some(from_json(text).ok()?).filter(|value| !value.is_null());
             snapshot.live.insert(key.clone(), value.map(Arc::new).into());
         }
         Some(snapshot)
@@ -127,12 +127,12 @@ impl Image {
 
 /// The entries that a change sets or removes.
 pub(super) fn entries(change: &Change) -> impl Iterator<Item = (Part, &str, Option<String>)> {
-    let text_of = |live: &Live| live.value().unwrap_or_default().to_string();
+    let text_of = |live: &Live| to_json(&live.value().unwrap_or_default());
     let values = change.values.iter().filter(|(name, _)| name != MARKED_UNTIL).map(|(name, value)| {
         if name.starts_with(LINKED) {
             return (Part::Linked, name.as_str(), Some(String::new()));
         }
-        (Part::Values, name.as_str(), value.as_ref().map(Arc::to_string))
+        (Part::Values, name.as_str(), value.as_deref().map(to_json))
     });
     let foreign = change.foreign.iter().map(|key| (Part::Foreign, key.as_str(), Some(String::new())));
     let version = change.version.iter().map(|(key, it)| (Part::Versions, key.as_str(), Some(it.to_string())));

@@ -43,7 +43,7 @@ impl Layout {
                 image.put(part, &key, Some(String::new()));
             }
         }
-        image.has_marks = about.get("marks") == Some(&image.hash_of_marks());
+        image.has_marks = about.get("all_marks") == Some(&image.hash_of_marks());
         for part in [Part::Versions, Part::Live] {
             for (key, text) in self.scan::<(String, String)>(connection, "HSCAN", part)? {
                 image.put(part, &key, Some(text));
@@ -103,7 +103,7 @@ impl Layout {
             ("seal", serde_json::json!(image.seal()).to_string()),
         ];
         fields.extend(image.checkpoint.clone().map(|text| ("checkpoint", text)));
-        fields.extend(image.has_marks.then(|| ("marks", image.hash_of_marks())));
+        fields.extend(image.has_marks.then(|| ("all_marks", image.hash_of_marks())));
         let about = self.about_key();
         commands.atomic().hget(&about, "seal").del(&about).ignore().hset_multiple(&about, &fields).ignore();
         // The only reply that is not ignored is that of `HGET`.

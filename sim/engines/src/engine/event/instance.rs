@@ -348,7 +348,7 @@ impl InstanceProcess {
                 }
                 self.drop_socket(run_state);
             }
-            Output::Respond { id, response } => self.respond(run_state, id, response),
+            Output::Respond { id, response, .. } => self.respond(run_state, id, response),
             Output::Record(what) => run_state.record(self.host, what),
             Output::Exit => self.exit = true,
         }
