@@ -3,6 +3,7 @@
 import asyncio
 import contextlib
 import dataclasses
+import hashlib
 import logging
 import os
 import ssl
@@ -24,7 +25,7 @@ OPTIONS: Line = {"tls": TLS, "timeout": SETTINGS.get("timeout", 30), "numbers": 
 
 accounts: Service[Line] = Service(
     SETTINGS.get("name", "accounts"),
-    lambda: {"balance": 0, "name": ""} | ({"lock": threading.Lock()} if "uncopyable" in SETTINGS else {}),
+    lambda: {"balance": 0, "name": ""} | ({"hash": hashlib.sha256()} if "uncopyable" in SETTINGS else {}),
     health_at=f"127.0.0.1:{SETTINGS['port']}" if "port" in SETTINGS and not HAS_ROUTES else None,
     **{name: SETTINGS[name] for name in ("instance", "start", "rebuild", "handling_max", "retry_parked", "retired") if name in SETTINGS},
     secrets=["iban"],
@@ -282,7 +283,7 @@ async def do(line: Line) -> object:
         case "reached":
             return await table.reached(line.get("position"), timeout=line["timeout"])
         case "state":
-            return {name: it for name, it in (await accounts.state(line["key"])).items() if name != "lock"}
+            return {name: it for name, it in (await accounts.state(line["key"])).items() if name != "hash"}
         case "states":
             return await states_of(line)
         case "total":

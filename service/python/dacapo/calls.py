@@ -116,6 +116,20 @@ def content(json: Any, form: Mapping[str, object] | None, body: str | None) -> t
     return {} if body is None else {"content-type": "text/plain; charset=utf-8"}, body
 
 
+def deadline_fields(seconds: float | None) -> Frame:
+    """A stated deadline that equals the default is marked, since only the default ever begins anew."""
+    if seconds is None:
+        return {"deadline_ms": DEFAULT_DEADLINE_MS}
+    deadline_ms = round(seconds * 1000)
+    return {"deadline_ms": deadline_ms, **({"deadline_stated": True} if deadline_ms == DEFAULT_DEADLINE_MS else {})}
+
+
+def has_default_deadline(event: Event) -> bool:
+    """Whether the call that this event asks for has stated no deadline."""
+    call = event.data["call"]
+    return not call.get("deadline_stated") and (call["deadline_ms"] == DEFAULT_DEADLINE_MS or DEFAULT_DEADLINE in event.attributes)
+
+
 def check(requested: Frame) -> None:
     """Raises `ValueError` unless a call can be sent as it is, and stays below the address of its outside."""
     if why := _flaw(requested["call"], requested["answer"]):

@@ -327,9 +327,8 @@ class Courier(Instance[None]):
     def _renews_deadline(self, event: Event, reply: Reply) -> bool:
         """An attempt that cannot have acted uses up no default deadline, for up to 30 days."""
         is_unprocessed = reply.outcome.status in (425, 429) or reply.sent != "perhaps"
-        is_default = event.data["call"]["deadline_ms"] == calls.DEFAULT_DEADLINE_MS or calls.DEFAULT_DEADLINE in event.attributes
         is_in_time = (self._age(event) + reply.retry_after) * 1000 < calls.WAIT_MS_MAX
-        return is_unprocessed and is_default and is_in_time
+        return is_unprocessed and calls.has_default_deadline(event) and is_in_time
 
     async def _pause(self, progress: _Progress, seconds: float, why: str) -> None:
         if not progress.broken_bodies.first:

@@ -5,6 +5,7 @@ from dataclasses import dataclass, field
 from typing import Any, Generic
 
 from .changes import Change
+from .copies import copied_if_possible
 from .data import plain
 from .errors import BusError, Unreadable, described
 from .events import Event, Frame
@@ -55,11 +56,15 @@ class Definition(Generic[S]):
     read_models: dict[str, ReadModelSpec] = field(default_factory=dict)
     retired: list[str] = field(default_factory=list)
 
+    def new_state(self) -> S:
+        """The state of a key without events. It is a copy, since `initial` may return one object for all keys."""
+        return copied_if_possible(self.initial())
+
     def formed(self, event: Event) -> Event:
-        """An event in today's form. Its data is a copy, since a fold may keep it in a state that the next one changes."""
+        """An event in today's form. It is a copy, since a handler may change it, and a fold may keep it in a state that the next one changes."""
         event = event._with_data(plain(event.data))
         try:
-            return event._with_data(form(event)) if (form := self.forms.get(event.type)) else event
+            return event._with_data(copied_if_possible(form(event))) if (form := self.forms.get(event.type)) else event
         except Exception as error:
             raise Unreadable(
                 f"{event.type} at {event.position} cannot be read by {self.name}: {described(error)}; add its older form, or "

@@ -129,7 +129,7 @@ class Event:
 
     def _with_data(self, data: Any) -> "Event":
         """Each fold needs such a copy, and `dataclasses.replace` is slow."""
-        return _frozen(_Unfrozen(*_required_of_event(self), data, self.causation, self.attributes))
+        return _frozen(_Unfrozen(*_required_of_event(self), data, self.causation, dict(self.attributes)))
 
 
 # A frozen dataclass sets each field by a call. So an event is built as this class, which has the same slots, in a third of the time.

@@ -9,6 +9,7 @@ from typing import Any, Generic, NamedTuple
 from . import call_keys, calls, exact, ids, limits, schedule
 from .calls import Outcome
 from .changes import Appended, checkpoint_of, mark_in
+from .copies import copied_if_possible
 from .data import plain
 from .definition import Decision, Tick
 from .errors import Inconsistent, Refused
@@ -49,7 +50,7 @@ class Fixture(Generic[S]):
 
     def state(self, key: str) -> S:
         """The state of a key."""
-        return self._folded(key, len(self.events)).state
+        return copied_if_possible(self._folded(key, len(self.events)).state)
 
     def states(self, keys: Iterable[str]) -> list[S]:
         """The states of keys, in their order."""
@@ -142,7 +143,7 @@ class Fixture(Generic[S]):
     def _folded(self, key: str, until: int) -> Known[S]:
         self._definition.demand_states()
         limits.check_name(key)
-        known = Known(self._definition.initial())
+        known = Known(self._definition.new_state())
         for event in (it for it in self.events[:until] if it.key == key):
             fold = self._definition.folds.get(event.type)
             known = Known(fold(known.state, self._definition.formed(event)) if fold else known.state, event.version)

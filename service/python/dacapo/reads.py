@@ -9,6 +9,7 @@ from collections.abc import Awaitable, Callable, Container, Iterable
 from typing import Generic
 
 from .client import AwaitedKeys
+from .recorded_reads import RecordedReads
 from .snapshots import Snapshot
 from .states import States
 from .step import Known, S, Step
@@ -23,6 +24,8 @@ class Reads(Generic[S]):
     def __init__(self, states: States[S], awaited: AwaitedKeys, snapshot: Snapshot[S] | None = None) -> None:
         self.states, self.awaited, self.snapshot = states, awaited, snapshot
         self.has_ended = False
+        # It is there while a campaign may run the step again.
+        self.recorded: RecordedReads[S] | None = None
         self._generation = states.generation
         # Each key's first read, and its `since` then.
         self._first: dict[str, tuple[Known[S], int]] = {}
@@ -46,7 +49,9 @@ class Reads(Generic[S]):
         return self.current(key)
 
     async def together(self, keys: list[str]) -> list[Known[S]]:
-        """Copies of states at one position."""
+        """States at one position, which no fold changes."""
+        if self.recorded and (replayed := self.recorded.replay(keys)):
+            return replayed
         found = await self._all_on(self.snapshot, keys) if self.snapshot else None
         while found is None:
             snapshot = self.states.open_snapshot(set(keys))
@@ -54,7 +59,14 @@ class Reads(Generic[S]):
                 found = await self._all_on(snapshot, keys)
             finally:
                 self.states.close_snapshot(snapshot)
+            for known in (found or {}).values():
+                known.is_private = True
         return [self._note(key, found[key]) for key in keys]
+
+    def record(self) -> RecordedReads[S]:
+        """Keeps the states that are read from now on, for a second run."""
+        self.recorded = RecordedReads()
+        return self.recorded
 
     def end(self) -> None:
         """To be called when the step's function has ended. A fold may have changed a state in its hands until now."""
@@ -66,12 +78,16 @@ class Reads(Generic[S]):
         unguarded = [key for key in self._first if key not in guarded or key in self._never_guarded]
         if len(self._first) < 2 or not unguarded:
             return True
-        if self._are_unchanged() and self._share_position(unguarded):
+        if self.are_unchanged() and self._share_position(unguarded):
             return True
         self.close()
         self.snapshot = self.states.open_snapshot(None)
         found = await self._all_on(self.snapshot, self._first)
-        return found is not None and self._are_unchanged() and all(found[key].since == since for key, (_, since) in self._first.items())
+        return found is not None and self.are_unchanged() and all(found[key].since == since for key, (_, since) in self._first.items())
+
+    def are_unchanged(self) -> bool:
+        """Whether the run has seen one state of each key, and none that was dropped meanwhile."""
+        return not self._has_changed and self._generation == self.states.generation
 
     def close(self) -> None:
         if self.snapshot:
@@ -80,15 +96,14 @@ class Reads(Generic[S]):
     def _look_for_changes(self) -> None:
         self._has_changed = self._has_changed or any(known.since != since for known, since in self._first.values())
 
-    def _are_unchanged(self) -> bool:
-        return not self._has_changed and self._generation == self.states.generation
-
     def _share_position(self, unguarded: list[str]) -> bool:
         """A guarded state holds up to the commit. `through` counts only while its state is the one that was read."""
         newest = max(since for _, since in self._first.values())
         return all(known.since == since and newest <= known.through for known, since in map(self._first.__getitem__, unguarded))
 
     async def _one(self, key: str, from_cache: Callable[[str], Awaitable[Known[S]]]) -> Known[S]:
+        if self.recorded and (replayed := self.recorded.replay([key])):
+            return replayed[0]
         self.awaited[key] = None
         try:
             known = await self.states.on_snapshot(self.snapshot, key) if self.snapshot else None
@@ -109,7 +124,7 @@ class Reads(Generic[S]):
             # At each power of two, so that all looks together cost no more than the reads.
             if len(self._first) > 2 and len(self._first).bit_count() == 1:
                 self._look_for_changes()
-        return known
+        return self.recorded.record(key, known) if self.recorded else known
 
     async def _all_on(self, snapshot: Snapshot[S], keys: Iterable[str]) -> dict[str, Known[S]] | None:
         """None if the snapshot has become void."""

@@ -2,9 +2,10 @@
 
 import asyncio
 import os
+from dataclasses import replace
 from typing import Any
 
-from . import health
+from . import health, workers
 from .courier import Courier
 from .decisions import Decisions
 from .definition import Definition
@@ -38,6 +39,12 @@ class Runner(Instance[S]):
     async def start(self) -> None:
         if self.running:
             return await self.link.usable()
+        server = workers.server_pid()
+        is_forked = self.options.pid != os.getpid()
+        if server and not is_forked and self.options.instance:
+            name = workers.claim_name(server, self.source, self.options.instance)
+            # Without a name of its own, a worker takes another one when the bus says that this one is in use, as a forked one does.
+            self.options = replace(self.options, instance=name) if name else replace(self.options, pid=server)
         self._couriers = [Courier(f"{self.source}.{name}", it, self.options, self.settings) for name, it in self.definition.outsides.items()]
         if not has_threads():
             log.warning("threads are greenlets here, so a handler of %s that blocks costs the connection", self.source)
@@ -46,7 +53,7 @@ class Runner(Instance[S]):
         self._following = [asyncio.create_task(follower.run()) for follower in self.followers.values()]
         try:
             if self._health_at:
-                self._server = await health.serve(self._health_at, self.health, is_shared=self.options.pid != os.getpid())
+                self._server = await health.serve(self._health_at, self.health, is_shared=is_forked or bool(server))
             await super().start()
             for courier in self._couriers:
                 await courier.start()

@@ -215,30 +215,30 @@ class Service(Bus, Generic[S]):
             task.result()
 
     async def state(self, key: str) -> S:
-        """The state of a key as it is now. Do not change it. Within a step, it is guarded as that of `Step.state` is."""
+        """The state of a key as it is now, as a copy. Within a step, it is guarded as that of `Step.state` is."""
         reads = self.__reads()
         async with self._bus_client.in_time(reads.awaited):
             known = await reads.current(key)
-        note_read_of_state(self.__definition.name, key, known.version)
-        return known.state
+            note_read_of_state(self.__definition.name, key, known.version)
+            return await reads.states.private_state(key, known)
 
     async def states(self, keys: Iterable[str]) -> list[S]:
-        """The states of keys in their order, at one position of the log that is no older than the call. Later events do not change them.
+        """The states of keys in their order, at one position of the log that is no older than the call. They are copies.
 
         Within a step, they are guarded as those of `Step.states` are.
         """
         names, reads = listed(keys), self.__reads()
         async with self._bus_client.in_time(reads.awaited):
             found = await reads.together(names)
-        for key, known in zip(names, found):
-            note_read_of_state(self.__definition.name, key, known.version)
-        return [known.state for known in found]
+            for key, known in zip(names, found):
+                note_read_of_state(self.__definition.name, key, known.version)
+            return [await reads.states.private_state(key, known) for key, known in zip(names, found)]
 
     async def state_unguarded(self, key: str) -> S:
         """The state of a key without a guard: a step commits although the key has later events. All that it reads still holds at one position."""
         reads = self.__reads()
         async with self._bus_client.in_time(reads.awaited):
-            return (await reads.unguarded(key)).state
+            return await reads.states.private_state(key, await reads.unguarded(key))
 
     @overload
     async def decide(
@@ -296,7 +296,12 @@ class Service(Bus, Generic[S]):
     def __reads(self) -> Reads[S]:
         self.__definition.demand_states()
         reads, states = reads_of_running_step(), self._bus_client.states
-        return reads if reads and reads.states is states else Reads(states, {})
+        if reads and reads.states is states:
+            return reads
+        if reads and reads.recorded:
+            # The step is one of another service.
+            reads.recorded.is_complete = False
+        return Reads(states, {})
 
     def __is_running(self) -> bool:
         return bool(self._bus_client.running) and not self._bus_client.is_spent

@@ -7,10 +7,10 @@
 """
 
 import contextlib
-import copy
 from collections.abc import Container
 from typing import Any, Generic
 
+from .copies import Uncopyable, copied
 from .step import Known, S
 
 # Copies of states that nobody has asked for yet. A step may run for minutes, and watches all keys.
@@ -37,11 +37,10 @@ class Snapshot(Generic[S]):
             self.keep(key, known, copies=self._spare_bytes <= SPARE_BYTES_MAX)
 
     def keep(self, key: str, known: Known[S], *, copies: bool = True) -> Known[S]:
-        """A fold may change a state in place, so readers get a copy."""
+        """A fold may change a state in place, so the snapshot keeps a copy."""
         state = NOT_COPIED
         if copies:
-            # A state may hold what cannot be copied, such as a lock.
-            with contextlib.suppress(Exception):
-                state = copy.deepcopy(known.state)
-        kept = self.kept[key] = Known(state, known.version, known.since, self.position or 0)
+            with contextlib.suppress(Uncopyable):
+                state = copied(known.state, known.immutable_parts)
+        kept = self.kept[key] = Known(state, known.version, known.since, self.position or 0, known.immutable_parts)
         return kept

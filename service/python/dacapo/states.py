@@ -14,6 +14,7 @@ from typing import Generic
 from weakref import WeakValueDictionary
 
 from .client import Client, Page
+from .copies import Uncopyable
 from .definition import Definition
 from .dropped_types import DroppedTypes
 from .errors import LogReplaced, log
@@ -69,7 +70,7 @@ class States(Generic[S]):
         # It grows at each forgetting, and whenever all states are dropped or doubted. What was read before that must not be used.
         self.generation = 0
         self.report: FoldReport | None = None
-        self._definition, self._client, self._skips, self._dropped = definition, client, skips, dropped
+        self.definition, self._client, self._skips, self._dropped = definition, client, skips, dropped
         self._entries: OrderedDict[str, _Entry[S]] = OrderedDict()
         self._reading: WeakValueDictionary[str, asyncio.Lock] = WeakValueDictionary()
         self._clock = itertools.count(1)
@@ -77,10 +78,11 @@ class States(Generic[S]):
         self._snapshots: list[Snapshot[S]] = []
         # The latest end of the log that a page has told of.
         self._end = 0
+        self._has_warned_of_copies = False
 
     def counted_types(self) -> list[str]:
         """The types whose events change a state, or end it."""
-        return [*self._definition.folds, *sorted(self._dropped.types)]
+        return [*self.definition.folds, *sorted(self._dropped.types)]
 
     async def current(self, key: str) -> Known[S]:
         """It has all events that were in the log when it was asked for."""
@@ -98,6 +100,17 @@ class States(Generic[S]):
             self._drop(key)
         return await self._fetch(key, lambda it: it.version >= version, until=version)
 
+    async def private_state(self, key: str, known: Known[S]) -> S:
+        """A state that only the caller has. It is of the version that `known` has at the call."""
+        try:
+            return known.private_state()
+        except Uncopyable as why:
+            if not self._has_warned_of_copies:
+                self._has_warned_of_copies = True
+                advice = "keep only data in it, or read it by `step.state_without_copy`"
+                log.warning("a state of %s cannot be copied (%s), so each read folds it anew, which is slow; %s", self.definition.name, why, advice)
+        return await self._fold_anew(key, known.version)
+
     def open_snapshot(self, keys: Container[str] | None) -> Snapshot[S]:
         """It watches these keys, or all, until it is closed."""
         self._snapshots.append(snapshot := Snapshot[S](keys))
@@ -110,7 +123,7 @@ class States(Generic[S]):
 
     async def locate(self, snapshot: Snapshot[S]) -> None:
         """Gives a new snapshot its position."""
-        self._definition.demand_states()
+        self.definition.demand_states()
         if snapshot.position is None:
             end = await self._client.repeated(self._client.catch_up)
             # A later page may have overtaken that response.
@@ -146,7 +159,7 @@ class States(Generic[S]):
         """Applies an event, unless its key's state lacks the one before it, which has the version `previous`, or a snapshot holds it."""
         entry = self._entries.get(event.key)
         is_held = self._snapshots and any(it.position is None and it.watches(event.key) for it in self._snapshots)
-        if self._definition.folds and (entry.version if entry else 0) >= previous and not is_held:
+        if self.definition.folds and (entry.version if entry else 0) >= previous and not is_held:
             self._apply(self._entry(event.key), event, how)
         self.moved(event.key, event.version, event.type)
 
@@ -154,7 +167,7 @@ class States(Generic[S]):
         """`type` is that of the event at this head, if it is known."""
         if entry := self._entries.get(key):
             entry.head = max(entry.head, head)
-            if type in self._definition.folds:
+            if type in self.definition.folds:
                 entry.changed = max(entry.changed, head)
 
     def doubt(self, key: str) -> None:
@@ -187,11 +200,11 @@ class States(Generic[S]):
         """Folds the whole log. If states are dropped meanwhile, it begins again."""
         generation = None
         # It would not see the events of dropped types.
-        while self._definition.folds and not self._dropped.types and generation != self.generation:
+        while self.definition.folds and not self._dropped.types and generation != self.generation:
             await self._client.repeated(self._client.catch_up)
             generation, previous = self.generation, dict[str, int]()
             with contextlib.suppress(LogReplaced):
-                async with contextlib.aclosing(self._client.follow(list(self._definition.folds), None, live=False)) as events:
+                async with contextlib.aclosing(self._client.follow(list(self.definition.folds), None, live=False)) as events:
                     async for event in events:
                         if generation != self.generation:
                             break
@@ -206,17 +219,17 @@ class States(Generic[S]):
 
     async def _fold_anew(self, key: str, version: int) -> S:
         if version == 0:
-            return self._definition.initial()
-        return (await States(self._definition, self._client, self._skips, self._dropped).at(key, version)).state
+            return self.definition.new_state()
+        return (await States(self.definition, self._client, self._skips, self._dropped).at(key, version)).state
 
     def _rebuild_with(self, event: Event, previous: int) -> None:
         try:
             self.offer(event, previous, "rebuilt")
         except Exception:
-            log.exception("%s cannot fold %s of %s", self._definition.name, event.type, event.key)
+            log.exception("%s cannot fold %s of %s", self.definition.name, event.type, event.key)
 
     async def _fetch(self, key: str, suffices: Callable[[_Entry[S]], bool], until: int | None = None) -> Known[S]:
-        self._definition.demand_states()
+        self.definition.demand_states()
         if not ((entry := self._entries.get(key)) and suffices(entry)):
             # One read of a key at a time: those who wait may find that it was enough for them, too.
             async with self._reading.setdefault(key, asyncio.Lock()):
@@ -254,12 +267,12 @@ class States(Generic[S]):
         if event.type in self._dropped.types and event.position not in self._skips.positions:
             self._drop(event.key)
             raise self._dropped.refusal(event)
-        if fold := self._definition.folds.get(event.type):
+        if fold := self.definition.folds.get(event.type):
             for snapshot in self._snapshots:
                 snapshot.before_fold(event.key, event.position, entry, entry.weight)
             entry.since = event.position
             try:
-                entry.state = fold(entry.state, self._definition.formed(event))
+                entry.state = fold(entry.state, self.definition.formed(event))
             except BaseException as error:
                 if not isinstance(error, Exception) or event.position not in self._skips.positions:
                     self._drop(event.key)
@@ -272,7 +285,7 @@ class States(Generic[S]):
 
     def _entry(self, key: str) -> _Entry[S]:
         if key not in self._entries:
-            self._entries[key] = _Entry(self._definition.initial())
+            self._entries[key] = _Entry(self.definition.new_state())
             self._make_room(key)
         self._entries.move_to_end(key)
         return self._entries[key]

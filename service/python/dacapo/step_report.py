@@ -49,15 +49,19 @@ class StepReport:
 
     def read(self, key: str, version: int) -> None:
         if len(self._reads) < ITEMS_MAX:
-            self._reads.append({"key": key, "version": version, "stack": _caller()})
+            self._reads.append({"key": key, "version": version, "stack": caller()})
 
     def emitted(self, type: str, key: str) -> None:
         if len(self._emits) < ITEMS_MAX:
-            self._emits.append({"type": type, "key": key, "stack": _caller()})
+            self._emits.append({"type": type, "key": key, "stack": caller()})
 
     def emitted_late(self, type: str, key: str) -> None:
         """Reports an event that came after the step's end. A campaign fails for it."""
-        _write({"service": self._fields["service"], "late": {"type": type, "key": key, "stack": _caller()}})
+        _write({"service": self._fields["service"], "late": {"type": type, "key": key, "stack": caller()}})
+
+    def begin_again(self) -> None:
+        """Forgets a run that does not count."""
+        self._reads, self._emits = [], []
 
     def end(self) -> None:
         _write(self._fields | {"reads": self._reads, "emits": self._emits, "has_ended": True})
@@ -70,6 +74,11 @@ def published(service: str, events: Iterable[NewEvent]) -> None:
         for event in events:
             report.emitted(event.type, event.key)
         report.end()
+
+
+def differed(service: str, first: str, second: str, stack: Stack) -> None:
+    """Reports what two runs of a step have done on the same reads. A campaign fails for it."""
+    _write({"service": service, "difference": {"first": first, "second": second, "stack": stack}})
 
 
 def failed(service: str, kind: str, event: Event, error: BaseException, *, for_good: bool = False) -> None:
@@ -99,6 +108,12 @@ def definition_of(function: object) -> Stack:
     return [_place(code, code.co_firstlineno)] if code and not code.co_filename.startswith(_LIBRARIES) else []
 
 
+def caller() -> Stack:
+    """Returns the lines from the call of this client outwards, up to the function that the client or the event loop has called."""
+    frames = itertools.dropwhile(_is_of_library, traceback.walk_stack(sys._getframe()))
+    return _stack(itertools.takewhile(lambda frame: not _is_of_library(frame), frames), CALLERS_MAX)
+
+
 def _innermost(function: object) -> object:
     """Looks behind decorators without `functools.wraps`: their closure holds one function that was defined elsewhere."""
     for _ in range(CALLERS_MAX):
@@ -125,12 +140,6 @@ def _report_death(service: str, task: asyncio.Task[object]) -> None:
     # After a call of `exception()`, asyncio would not log an error that nobody awaits.
     if error := getattr(task, "_exception", None):
         failed(service, "read_model", _followed[task], error, for_good=True)
-
-
-def _caller() -> Stack:
-    """Returns the lines from the call of this client outwards, up to the function that the client or the event loop has called."""
-    frames = itertools.dropwhile(_is_of_library, traceback.walk_stack(sys._getframe()))
-    return _stack(itertools.takewhile(lambda frame: not _is_of_library(frame), frames), CALLERS_MAX)
 
 
 def _is_of_library(frame: tuple[FrameType, int]) -> bool:

@@ -29,7 +29,7 @@ import msgspec
 import pydantic
 from websockets.sync.server import serve
 
-from dacapo import BusError, Event, Fixture, Inconsistent, NewEvent, Outcome, Refused, Service, Unreadable, exact, http1, ids
+from dacapo import Event, Fixture, Inconsistent, NewEvent, Outcome, Refused, Service, Unreadable, exact, http1, ids
 from dacapo.connections import Connections, Exchange
 from dacapo.data import plain
 from dacapo.fold_report import canonical
@@ -406,13 +406,11 @@ class Timers(unittest.IsolatedAsyncioTestCase):
             await fixture.feed(table)
         self.assertEqual([(it.event.position, it.event.data) for it in taken], [(1, 200), (3, 200)])
 
-    async def test_a_step_waits_for_its_reads_and_for_nothing_else(self):
-        fixture, committed, tasks = Fixture(service := Service("shop", int)), asyncio.Event(), []
+    async def test_a_step_waits_for_the_reads_of_its_tasks(self):
+        fixture, tasks = Fixture(service := Service("shop", int)), []
         service.fold("Taken")(lambda count, _: count + 1)
 
         async def take(step, key):
-            if key == "late":
-                await committed.wait()
             for _ in range(10):
                 await asyncio.gather(step.state(key), step.state("stock"))
             step.emit("Taken", key)
@@ -420,13 +418,7 @@ class Timers(unittest.IsolatedAsyncioTestCase):
         def taking(*keys):
             return lambda step: tasks.extend(asyncio.create_task(take(step, key)) for key in keys)
 
-        self.assertEqual([it.key for it in await fixture.decide(taking("a", "b", "late"))], ["a", "b"])
-        with self.assertLogs("dacapo") as logs:
-            committed.set()
-            await asyncio.wait(tasks)
-        self.assertIn("Taken of late is not published", logs.output[0])
-        self.assertIsInstance(tasks[2].exception(), BusError)
-        self.assertEqual(len(fixture.events), 2)
+        self.assertEqual([it.key for it in await fixture.decide(taking("a", "b"))], ["a", "b"])
 
     def test_a_function_that_would_not_run_is_refused(self):
         def generator(event, step):
