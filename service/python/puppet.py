@@ -128,9 +128,20 @@ async def states_of(line: Line) -> object:
     return [[it["balance"], it["name"]] for it in states]
 
 
+async def emit_after(seconds: float, step: Step[Line]) -> None:
+    await asyncio.sleep(seconds)
+    step.emit("Made", "late")
+
+
 async def carry_out(order: Line, step: Step[Line]) -> None:
     if order.get("detached"):
         return detached.append(asyncio.create_task(carry_out(order | {"detached": False}, step)))
+    if "races" in order:
+        contenders = [asyncio.create_task(it) for it in (emit_after(order["races"], step), asyncio.sleep(0))]
+        detached.extend(contenders)
+        await asyncio.wait(contenders, return_when=asyncio.FIRST_COMPLETED)
+    if order.get("spoils"):
+        (await step.state(order["account"]))["balance"] = -1
     if "totals" in order or "follows" in order:
         return await state_total(order, step)
     account, data = await (accounts.state_unguarded if "unguarded" in order else step.state)(order["account"]), {"amount": order["amount"]}

@@ -1,6 +1,6 @@
 """Observes a run of a step in a campaign: whether it does IO of its own, and whether it has used a clock or a random number yet.
 
-It is a profile function, which Python tells of each call. So it does not matter how a function was imported, and nothing is replaced.
+It is a profile function, which Python tells of each call. So it does not matter how a function was imported.
 """
 
 import asyncio
@@ -12,6 +12,7 @@ from types import FrameType
 from typing import Any
 
 from .coroutines import chain_of, module_of, watched
+from .replayed_chance import Chance, ReplayedChance, StandIn
 
 _STEP_READS = {"Step.state", "Step.states", "Step.state_at_event", "Step.state_without_copy"}
 _READS = _STEP_READS | {"Service.state", "Service.states", "Service.state_unguarded"}
@@ -32,17 +33,18 @@ _PURE_EXTENSIONS = {"pydantic_core", "msgspec", "orjson", "ujson", "markupsafe",
 class Observer:
     """Observes one run. The step's code runs within it."""
 
-    def __init__(self) -> None:
-        self.has_own_io = False
+    def __init__(self, replayed: ReplayedChance) -> None:
+        self.has_own_io, self._replayed = False, replayed
+        replayed.begin_run()
         # NumPy's generators are not seen.
         self._has_varied = "numpy.random" in sys.modules
         self._unobserved: FrameType | None = None
         self._random_state: object = None
 
     @property
-    def has_varied(self) -> bool:
-        """Whether the run has used a clock or a random number so far. Compiled code may have called `random` unseen."""
-        return self._has_varied or self._random_state not in (None, random.getstate())
+    def chance(self) -> Chance:
+        """Compiled code may have called `random` unseen."""
+        return Chance.FRESH if self._has_varied or self._random_state not in (None, random.getstate()) else self._replayed.used
 
     def call(self, function: Callable[[], object]) -> object:
         with self:
@@ -53,11 +55,13 @@ class Observer:
 
     def __enter__(self) -> None:
         self._former_profile, self._random_state = sys.getprofile(), random.getstate()
+        self._replayed.__enter__()
         sys.setprofile(self._note)
 
     def __exit__(self, *_: object) -> None:
         sys.setprofile(self._former_profile)
-        self._has_varied, self._random_state, self._unobserved = self.has_varied, None, None
+        self._replayed.__exit__()
+        self._has_varied, self._random_state, self._unobserved = self.chance == Chance.FRESH, None, None
 
     async def _awaited(self, awaitable: Awaitable[object]) -> object:
         return await watched(awaitable, self._note_wait, self)
@@ -71,7 +75,7 @@ class Observer:
     def _note(self, frame: FrameType, event: str, function: Any) -> None:
         if self._unobserved:
             if event == "return" and frame is self._unobserved:
-                self._unobserved = None
+                self._unobserved, self._replayed.is_paused = None, False
         elif event == "call":
             self._note_python_call(frame)
         elif event == "c_call":
@@ -80,8 +84,10 @@ class Observer:
     def _note_python_call(self, frame: FrameType) -> None:
         package, name = module_of(frame).partition(".")[0], frame.f_code.co_qualname
         is_of_step = package == __package__ and (name.startswith("Step.") or name in _READS)
-        if is_of_step or package in _UNOBSERVED or (package, name) == ("asyncio", "gather"):
+        if frame.f_code is StandIn.__call__.__code__:
             self._unobserved = frame
+        elif is_of_step or package in _UNOBSERVED or (package, name) == ("asyncio", "gather"):
+            self._unobserved, self._replayed.is_paused = frame, True
         elif package in _IO_PACKAGES or package == "asyncio" and name == "create_task":
             self.has_own_io = True
 

@@ -1,9 +1,9 @@
 """In a campaign, a share of the steps runs again on the same reads, as after a conflict. A step that then does something else is reported.
 
 * A step that does IO of its own runs once, since a second run would repeat that.
-* What a run does before it uses a clock or a random number must be the same in the next run.
-* What it does afterwards may differ by chance. That is reported only if a number or a length in it changes by the same amount in each of
-  several runs, as a counter does.
+* The next run gets the same UUIDs and times, where they can be replayed, and must then do the same.
+* What a run does after it has used another clock or random number may differ by chance. That is reported only if a number or a length in
+  it changes by the same amount in each of several runs, as a counter does.
 """
 
 import itertools
@@ -21,6 +21,7 @@ from .errors import BusError, Declined
 from .events import Draft, Event
 from .fold_report import canonical
 from .observer import Observer
+from .replayed_chance import Chance, ReplayedChance
 
 if TYPE_CHECKING:
     from .reads import Reads
@@ -36,6 +37,8 @@ TEXT_CHARS_MAX = 200
 
 # Compiled code may make times and ids unseen, as for the defaults of a pydantic model. And a time-ordered id often ends with a counter.
 _TIME_OR_ID = re.compile(r"\d{4}-\d\d-\d\d[T ][\d:.]+|\d\d:\d\d:[\d.]+|[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}|[0-9a-z]{16,}", re.IGNORECASE)
+# A generator of time-ordered ids counts up if it gets the same time again.
+_SHORT_ID = re.compile(r"(?=[\w-]*\d)[\w-]{8,}|[\w-]{20,}")
 _NUMBER = re.compile(r"\d+(?:\.\d+)?")
 _SIGNED_NUMBER = re.compile(rf"(?:(?<!\w)-)?{_NUMBER.pattern}")
 # A number this close to the present, as a share of it, is a time. That is about three weeks.
@@ -54,7 +57,7 @@ class _Effect:
     """Something that a run has done. `text` continues the sentence "the step has …"."""
 
     text: str
-    may_vary: bool
+    chance: Chance
     stack: step_report.Stack
 
 
@@ -64,7 +67,8 @@ class SecondRuns:
     def __init__(self, service: str, function: object, reads: "Reads[Any]", *, compares_results: bool) -> None:
         self._service, self._reads, self._compares_results = service, reads, compares_results
         self._definition, self._recorded = step_report.definition_of(function), reads.record()
-        self._observer = Observer()
+        self._chance = ReplayedChance()
+        self._observer = Observer(self._chance)
         self._effects: list[_Effect] = []
 
     def observe(self, function: Callable[[T], object], step: T) -> object:
@@ -72,13 +76,12 @@ class SecondRuns:
 
     def emitted(self, event: Draft) -> None:
         text = f"emitted {event.type} of {event.key} with {_shown(event.data)}"
-        self._effects.append(_Effect(text, self._observer.has_varied, step_report.caller()))
+        self._effects.append(_Effect(text, self._observer.chance, step_report.caller()))
 
     async def compare(self, run: Callable[[int], Awaitable[object]]) -> object:
         """Calls `run` with the number of each run. Returns or raises what the last one does."""
         runs: list[list[_Effect]] = []
         while True:
-            self._observer, self._effects = Observer(), []
             try:
                 result = await run(len(runs) + 1)
             except Exception as error:
@@ -90,9 +93,10 @@ class SecondRuns:
                 endings = ["emitted nothing more", *([f"returned {_shown(result)}"] if self._compares_results else [])]
                 if not self._needs_another(runs, [*self._effects, *map(self._ending, endings)]):
                     return result
+            self._observer, self._effects = Observer(self._chance), []
 
     def _ending(self, text: str) -> _Effect:
-        return _Effect(text, self._observer.has_varied, self._definition)
+        return _Effect(text, self._observer.chance, self._definition)
 
     def _needs_another(self, runs: list[list[_Effect]], latest: list[_Effect]) -> bool:
         """Adds the latest run to the others, and reports a difference."""
@@ -117,11 +121,14 @@ class SecondRuns:
 
 
 def _certain_difference(first: list[_Effect], second: list[_Effect]) -> int | None:
-    """Two runs are alike until the first use of a clock or a random number. So chance explains nothing that one of them does before that."""
+    """Two runs are alike until the second gets a time or a random number of its own, so chance explains no difference before that."""
     for place, (one, other) in enumerate(zip(first, second)):
-        if one.may_vary and other.may_vary:
+        if one.chance != Chance.NONE and other.chance == Chance.FRESH:
             break
-        if _without_times_and_ids(one.text) != _without_times_and_ids(other.text):
+        texts = [_without_times_and_ids(it.text) for it in (one, other)]
+        if other.chance == Chance.REPLAYED:
+            texts = [_SHORT_ID.sub("x", text) for text in texts]
+        if texts[0] != texts[1]:
             return place
     return None
 

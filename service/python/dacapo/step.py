@@ -269,7 +269,7 @@ class Step(Generic[S]):
 
     async def _run_repeatedly(self, decision: Callable[[Self], object], reads: "Reads[S]", handler: Any, event: Event | None) -> object:
         """As after a conflict, only the last run counts."""
-        runs = self._second_runs = SecondRuns(self._service, handler or decision, reads, compares_results=event is None)
+        runs = self._second_runs = SecondRuns(self._service, handler or decision, reads, compares_results=handler is None)
 
         async def run(number: int) -> object:
             self._events, self._timers, self._side_tasks = [], {}, SideTasks()

@@ -68,7 +68,7 @@ class Ticker(Generic[S]):
         async def run(reads: Reads[S]) -> Step[S]:
             if next(restarts) >= RESTARTS_MAX:
                 await self._keeps_starting_again()
-            return await self._decisions.step(reads)._take(lambda step: self._timer.handler(tick, step))
+            return await self._decisions.step(reads)._take(lambda step: self._timer.handler(tick, step), self._timer.handler)
 
         with self._decisions.turn() as turn:
             # The answer is read also after its commit: only an event that was read shows later that the log is another.

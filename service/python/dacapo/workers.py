@@ -3,6 +3,7 @@
 They number themselves on their machine. So they do not shut each other out, while the bus still notices a second server of that name.
 """
 
+import atexit
 import errno
 import functools
 import hashlib
@@ -13,9 +14,6 @@ import sys
 INSTANCE_BYTES_MAX = 64
 # A bus takes fewer instances of one service.
 WORKERS_MAX = 1024
-
-# Each holds a name until this process ends.
-_claims: list[socket.socket] = []
 
 
 def server_pid() -> int | None:
@@ -43,9 +41,10 @@ def _claim_number(_worker: int, server: int, service: str, instance: str) -> int
     """An abstract socket is a lock that needs no file, and that ends with its process. Nothing can connect to one that does not listen."""
     group = hashlib.sha256(ascii([server, service, instance]).encode()).hexdigest()[:32]
     try:
-        _claims.append(claim := socket.socket(socket.AF_UNIX))
+        claim = socket.socket(socket.AF_UNIX)
     except OSError:
         return None
+    atexit.register(claim.close)
     for number in range(1, WORKERS_MAX + 1):
         try:
             claim.bind(f"\0dacapo-{group}-{number}")

@@ -387,9 +387,10 @@ class SecondRuns(unittest.IsolatedAsyncioTestCase):
         seen = set()
 
         def decision(step):
+            data = [uuid.uuid4(), time.time()]
             if "order-1" not in seen:
                 seen.add("order-1")
-                step.emit("Placed", "order-1", [uuid.uuid4(), time.time()])
+                step.emit("Placed", "order-1", [*data, datetime.now()])
 
         await self.log.decide(decision)
         self.assertEqual([it["second"] for it in self.differences()], ["emitted nothing more"])
@@ -409,8 +410,21 @@ class SecondRuns(unittest.IsolatedAsyncioTestCase):
         self.assertEqual(raised["first"], "raised Declined: only 3 left (409)")
 
     async def test_chance_and_warm_caches_are_not_reported(self):
-        sequence, began = itertools.count(), time.monotonic()
+        sequence, began, codes = itertools.count(), time.monotonic(), set()
+
+        def unused_code():
+            while (code := secrets.token_hex(3)) in codes:
+                pass
+            codes.add(code)
+            return code
+
+        def short_ordered_id(counts=collections.Counter()):
+            counts[now := time.time_ns() // 10**6] += 1
+            return f"t{now % 16**7:07x}{counts[now]}"
+
         for chance in (
+            unused_code,
+            short_ordered_id,
             time.time,
             lambda: time_ns() // 1000 % 1_000_000,
             lambda: round((time.monotonic() - began) * 1000),
