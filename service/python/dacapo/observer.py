@@ -21,10 +21,10 @@ _UNOBSERVED = {"logging", "loguru", "structlog", "opentelemetry", "prometheus_cl
 _IO_MODULES = {"_io", "io", "posix", "nt", "_socket", "socket", "_ssl", "ssl", "select", "_sqlite3", "sqlite3", "_posixsubprocess", "mmap"}
 # Work that is handed to another thread or task may do IO there. The calls of psycopg's compiled code are not seen.
 _IO_PACKAGES = {"concurrent", "multiprocessing", "queue", "psycopg"}
-_STARTS_WORK = {"create_task", "call_soon", "call_later", "call_at", "start_new_thread", "start_joinable_thread"}
+# The calls of uvloop are not seen either, so a step counts as starting work once it asks for the event loop.
+_STARTS_WORK = {"get_running_loop", "_get_running_loop", "get_event_loop", "_get_event_loop", "start_new_thread", "start_joinable_thread"}
 _HARMLESS = {"fspath", "getpid", "getcwd", "_path_normpath"}
-# The clock of uvloop is not seen, so it counts once a step has the loop.
-_VARYING = {"now", "utcnow", "today", "urandom", "getrandom", "get_running_loop", "get_event_loop", "_get_running_loop"}
+_VARYING = {"now", "utcnow", "today", "urandom", "getrandom"}
 _VARYING_MODULES = {"time", "_random", "_uuid"}
 # Any other extension may be the driver of a database.
 _PURE_EXTENSIONS = {"pydantic_core", "msgspec", "orjson", "ujson", "markupsafe", "regex", "numpy"}
@@ -88,7 +88,7 @@ class Observer:
             self._unobserved = frame
         elif is_of_step or package in _UNOBSERVED or (package, name) == ("asyncio", "gather"):
             self._unobserved, self._replayed.is_paused = frame, True
-        elif package in _IO_PACKAGES or package == "asyncio" and name == "create_task":
+        elif package in _IO_PACKAGES or package == "asyncio" and name.startswith("BaseEventLoop."):
             self.has_own_io = True
 
     def _note_compiled_call(self, function: Any) -> None:
