@@ -3,6 +3,7 @@
 import asyncio
 import contextlib
 import dataclasses
+import hashlib
 import logging
 import os
 import ssl
@@ -24,7 +25,7 @@ OPTIONS: Line = {"tls": TLS, "timeout": SETTINGS.get("timeout", 30), "numbers": 
 
 accounts: Service[Line] = Service(
     SETTINGS.get("name", "accounts"),
-    lambda: {"balance": 0, "name": ""} | ({"lock": threading.Lock()} if "uncopyable" in SETTINGS else {}),
+    lambda: {"balance": 0, "name": ""} | ({"hash": hashlib.sha256()} if "uncopyable" in SETTINGS else {}),
     health_at=f"127.0.0.1:{SETTINGS['port']}" if "port" in SETTINGS and not HAS_ROUTES else None,
     **{name: SETTINGS[name] for name in ("instance", "start", "rebuild", "handling_max", "retry_parked", "retired") if name in SETTINGS},
     secrets=["iban"],
@@ -127,9 +128,20 @@ async def states_of(line: Line) -> object:
     return [[it["balance"], it["name"]] for it in states]
 
 
+async def emit_after(seconds: float, step: Step[Line]) -> None:
+    await asyncio.sleep(seconds)
+    step.emit("Made", "late")
+
+
 async def carry_out(order: Line, step: Step[Line]) -> None:
     if order.get("detached"):
         return detached.append(asyncio.create_task(carry_out(order | {"detached": False}, step)))
+    if "races" in order:
+        contenders = [asyncio.create_task(it) for it in (emit_after(order["races"], step), asyncio.sleep(0))]
+        detached.extend(contenders)
+        await asyncio.wait(contenders, return_when=asyncio.FIRST_COMPLETED)
+    if order.get("spoils"):
+        (await step.state(order["account"]))["balance"] = -1
     if "totals" in order or "follows" in order:
         return await state_total(order, step)
     account, data = await (accounts.state_unguarded if "unguarded" in order else step.state)(order["account"]), {"amount": order["amount"]}
@@ -282,7 +294,7 @@ async def do(line: Line) -> object:
         case "reached":
             return await table.reached(line.get("position"), timeout=line["timeout"])
         case "state":
-            return {name: it for name, it in (await accounts.state(line["key"])).items() if name != "lock"}
+            return {name: it for name, it in (await accounts.state(line["key"])).items() if name != "hash"}
         case "states":
             return await states_of(line)
         case "total":
