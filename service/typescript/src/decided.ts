@@ -1,6 +1,7 @@
 /** The options and the outcome of `decide`. */
 
 import type { Receipt } from "./events.js";
+import type { KeptResponse } from "./kept-responses.js";
 
 export interface DecideOptions {
   /** All calls with the same one have the outcome of the first. */
@@ -20,4 +21,6 @@ export type Decided<Result = unknown> = {
   /** Where its commit ends. Give it to `ReadModel.reached`. */
   readonly position: number;
   readonly isRepeat: boolean;
+  /** @internal An adapter gets this in the place of a result. */
+  readonly response?: KeptResponse;
 } & ({ readonly hasResult: true; readonly result: Result } | { readonly hasResult: false; readonly result?: undefined });

@@ -24,16 +24,20 @@ import type { Guards } from "./guards.js";
 import { digest, spareName, stepName } from "./ids.js";
 import type { Instance } from "./instance.js";
 import { checkWrittenKey } from "./invalid-keys.js";
+import { type KeptResponse, PendingResponse, responseOfRefusal } from "./kept-responses.js";
+import { checkData } from "./limits.js";
 import { withLineages } from "./lineages.js";
 import type { Reads } from "./reads.js";
 import type { Recorded } from "./recorded.js";
+import { type Answer, UNRECORDED, checkUseOfId, repeatedResponse } from "./repeats.js";
 import { OpenStep } from "./step.js";
 import { Turn } from "./turns.js";
 import { unlessAborted } from "./waiting.js";
 
 const REQUEST_ANSWERED = "RequestAnswered";
-// The route of a decision whose request is not on record.
-const UNRECORDED = "decision";
+const NO_RESPONSE: KeptResponse = { status: 200, body: "null" };
+// With a shorter body, a record is far from the limit of an event.
+const CHECKED_FROM_LENGTH = 64 << 10;
 
 /** The names of a request without a body or a caller, as an instance in Rust derives them. */
 export class RequestNames {
@@ -45,27 +49,22 @@ export class RequestNames {
     this.key = `request-${this.correlation}`;
   }
 
-  /** The event that keeps its answer. Only one that `expires` may have a digest of secrets. */
-  answer<State>({ read, events }: OpenStep<State>, status = 200, body: unknown = null, record?: Recorded, expires = false): NewEvent {
+  /** The event that keeps its answer. */
+  answer<State>({ read, events }: OpenStep<State>, response = NO_RESPONSE, record?: Recorded): NewEvent & { data: Answer } {
+    const { status, body, encoding, headers, isRefusal } = response;
     const request = { method: "POST", route: this.route, key: this.id, read: read.size > 0 ? read : undefined, emitted: events.length };
-    const hash = record?.hash ?? digest(["content", 1, this.route, 0, ""]);
-    const text = stringify(body);
-    const named = record?.secretFields(text) ?? [];
-    const secretFields = named.length > 0 ? named : undefined;
-    const secretHash = expires && record && (record.hasSecret || secretFields) ? record.secretHash(this.key) : undefined;
-    const data = { hash, secret_hash: secretHash, status, body: text, request: { ...request, ...record?.fields, secret_fields: secretFields } };
+    const secretFields = record?.secretFields(headers ? `${body} ${headers.map(([name]) => name).join(" ")}` : body) ?? [];
+    const data = {
+      ...(record?.digests(this.key, secretFields.length > 0) ?? { hash: digest(["content", 1, this.route, 0, ""]) }),
+      headers,
+      declined: headers && isRefusal,
+      status,
+      body,
+      body_encoding: encoding,
+      request: { ...request, ...record?.fields, secret_fields: secretFields.length > 0 ? secretFields : undefined },
+    };
     return { type: REQUEST_ANSWERED, key: this.key, data, id: newId(), expectation: 0 };
   }
-}
-
-/** The first request under this id has expired. `data` has its `first_status`, and whether it `took_effect`. */
-export class Expired extends Declined {}
-
-/** What any request gets under the id of one that has expired, since the two cannot be compared any more. */
-function expired(firstStatus: number, tookEffect: boolean): Declined {
-  const first = `that got ${firstStatus} and ${tookEffect ? "took effect" : "had no effect"}`;
-  const message = `this idempotency key belongs to a request that has expired; ${first}, and this one has none; use a new key for a new request`;
-  return new Expired(message, { data: { first_status: firstStatus, took_effect: tookEffect }, status: 409 });
 }
 
 /** A step rests on a former log or on forgotten values, so it is not sent again. An earlier attempt may have taken effect. */
@@ -79,15 +78,6 @@ export interface Terms {
   readonly keepsResult: boolean;
   readonly record?: Recorded;
   readonly trace?: Record<string, string>;
-}
-
-/** The data of a `RequestAnswered`. */
-interface Answered {
-  hash: string;
-  secret_hash?: string;
-  status: unknown;
-  body: string;
-  request: { route: string };
 }
 
 /** A call of `decide` that has not returned. */
@@ -107,6 +97,7 @@ interface Asked extends Terms {
 
 export class Decisions<State> {
   readonly open = new Map<OpenDecision, Promise<unknown>>();
+  private hasAskedForUpgrade = false;
 
   constructor(readonly instance: Instance<State>) {}
 
@@ -133,10 +124,11 @@ export class Decisions<State> {
     });
   }
 
-  async commit({ events, guards }: { events: NewEvent[]; guards: Guards }, signal: AbortSignal): Promise<Receipt[]> {
+  async commit({ events, guards }: { events: NewEvent[]; guards: Guards }, signal: AbortSignal, noteAttempt?: () => void): Promise<Receipt[]> {
     const { era } = this.instance;
     const check = () => {
       if (era !== this.instance.era) throw new Outdated();
+      noteAttempt?.();
     };
     const receipts = await this.instance.publish(events, guards, signal, check);
     events.forEach(({ key, type }, n) => this.instance.states.moved(key, receipts[n]?.version ?? 0, type));
@@ -171,7 +163,7 @@ export class Decisions<State> {
       });
       if (asked.keepsResult) {
         // The result may hold values that were read without a guard, so a forgetting makes the step run again.
-        [step.result, step.hasSeenStates] = [keepingNumbers(step.result), true];
+        [step.result, step.hasSeenStates] = [declined ? null : responseOf(step.result, asked.record), true];
       } else if (step.events.length === 0 && !(asked.id && declined)) {
         // Nothing is committed, so nothing is guarded.
         step.read.clear();
@@ -197,19 +189,35 @@ export class Decisions<State> {
     const [names, { events, guards }] = [new RequestNames(source, UNRECORDED, id ?? name), step.demands(name, this.instance.states.countedTypes())];
     for (const { key } of events) checkWrittenKey(key);
     let batch = withLineages(source, names.correlation, withCallKeys(names.correlation, events, isPersonal), { isPersonal });
-    if (declined || asked.keepsResult) {
-      const body = declined ? { error: declined.message, data: declined.data } : step.result;
-      const answer = names.answer(step, declined?.status ?? record?.status, body, record, this.instance.hasAnnexes);
-      batch = [...batch, { ...answer, id: `${name}/${events.length > 0 ? "answer" : 0}`, expectation: undefined }];
-    }
+    const response = declined ? responseOfRefusal(declined) : asked.keepsResult ? (step.result as KeptResponse) : undefined;
+    const answer = response && names.answer(step, response, record);
+    const ordinal = events.length > 0 ? "answer" : 0;
+    if (answer) batch = [...batch, { ...answer, data: this.storable(answer.data), id: `${name}/${ordinal}`, expectation: undefined }];
     if (trace) batch = batch.map((event) => ({ ...event, attributes: { ...event.attributes, ...trace } }));
     asked.call.mayBeInLog = true;
-    const receipts = await this.commit({ events: batch, guards }, asked.signal);
-    // The first copy may have had more events, or values that are forgotten by now.
-    if (id && receipts[0]?.isDuplicate) return undefined;
+    let attempts = 0;
+    const receipts = await this.commit({ events: batch, guards }, asked.signal, () => attempts++);
+    if (id && receipts[0]?.isDuplicate) {
+      // If only the receipts were lost, an adapter still has the work to do that follows a commit.
+      const isOwn = attempts > 1 && record?.isOfAdapter && answer && isSameAnswer(answer.data, await this.event(asked, ordinal));
+      // The first copy may have had more events, or values that are forgotten by now.
+      if (!isOwn) return undefined;
+    }
     if (declined) return declined;
-    const commit = { receipts: receipts.slice(0, events.length), position: receipts.at(-1)?.position ?? 0, isRepeat: false };
-    return asked.keepsResult ? { ...commit, hasResult: true, result: this.read(stringify(step.result)) } : { ...commit, hasResult: false };
+    return this.decided({ receipts: receipts.slice(0, events.length), position: receipts.at(-1)?.position ?? 0, isRepeat: false }, response, asked);
+  }
+
+  /** An answer without the members that this bus would keep for ever. Throws if it is too large. */
+  private storable(answer: Answer): Answer {
+    const { annexVersion, settings } = this.instance;
+    if (answer.body.length >= CHECKED_FROM_LENGTH) checkData("the kept response", answer);
+    if (annexVersion >= 2) return answer;
+    const { secret_hash, sent_hash, user_hash, headers, declined: _, ...rest } = answer;
+    if ((sent_hash || user_hash || headers) && !this.hasAskedForUpgrade) {
+      this.hasAskedForUpgrade = true;
+      settings.warn("this bus cannot keep the user of a request, what was sent, or the headers of a response, so repeats do without them; upgrade the bus");
+    }
+    return annexVersion >= 1 ? { ...rest, secret_hash } : rest;
   }
 
   /** The first event of a decision, if it was made. It also finds out the decision's name. */
@@ -225,29 +233,19 @@ export class Decisions<State> {
 
   /** What a repeat gets. */
   private async outcome(asked: Asked, first: Event): Promise<Decided> {
-    if (first.type === REQUEST_ANSWERED) return this.asAnswered(first, [], asked);
-    const events = [first];
-    for (let event; (event = await this.event(asked, events.length)); ) events.push(event);
+    const events = first.type === REQUEST_ANSWERED ? [] : [first];
+    for (let event; events.length > 0 && (event = await this.event(asked, events.length)); ) events.push(event);
     const receipts = events.map(({ position, version }) => ({ position, version, isDuplicate: true }));
-    const answer = asked.keepsResult && (await this.event(asked, "answer"));
-    if (answer) return this.asAnswered(answer, receipts, asked);
-    return { hasResult: false, receipts, position: (events.at(-1) ?? first).position, isRepeat: true };
+    const answer = events.length > 0 ? await this.event(asked, "answer") : first;
+    checkUseOfId(asked, answer);
+    if (!answer || (events.length > 0 && !asked.keepsResult)) return { hasResult: false, receipts, position: (events.at(-1) ?? first).position, isRepeat: true };
+    const response = repeatedResponse(answer, receipts.length > 0, asked.record, (body) => this.read(body));
+    return this.decided({ receipts, position: answer.position, isRepeat: true }, response, asked);
   }
 
-  private asAnswered(answer: Event, receipts: Receipt[], { record }: Terms): Decided {
-    const [{ hash, secret_hash: secretHash, status, body, request }, isForgotten] = [answer.data as Answered, Boolean(answer.attributes?.forgotten)];
-    const hasLostSecret = isForgotten && secretHash !== undefined;
-    if (record && (answer.attributes?.dacapoannex || hasLostSecret)) throw expired(Number(status), receipts.length > 0);
-    const isSame = hash === record?.hash && (secretHash === undefined || secretHash === record.secretHash(answer.key));
-    if (record && !isForgotten && request.route !== UNRECORDED && !isSame) {
-      throw new Declined("this idempotency key was used with another request; use a new one for each different request", { status: 422 });
-    }
-    if (Number(status) >= 400) {
-      const said = (isForgotten ? { error: body } : this.read(body)) as { error: string; data?: unknown };
-      throw new Declined(said.error, { data: said.data, status: Number(status) });
-    }
-    const commit = { receipts, position: answer.position, isRepeat: true };
-    return isForgotten ? { ...commit, hasResult: false } : { ...commit, hasResult: true, result: this.read(body) };
+  private decided(commit: Pick<Decided, "receipts" | "position" | "isRepeat">, response: KeptResponse | undefined, { record }: Terms): Decided {
+    if (record?.isOfAdapter) return { ...commit, hasResult: false, response };
+    return response && !response.isForgotten ? { ...commit, hasResult: true, result: this.read(response.body) } : { ...commit, hasResult: false };
   }
 
   private read(body: string): unknown {
@@ -258,4 +256,14 @@ export class Decisions<State> {
   private event({ name, signal }: Asked, ordinal: number | "answer"): Promise<Event | undefined> {
     return this.instance.event(`${name}/${ordinal}`, signal);
   }
+}
+
+function responseOf(result: unknown, record?: Recorded): KeptResponse {
+  return result instanceof PendingResponse ? result.finish() : { status: record?.status ?? 200, body: stringify(keepingNumbers(result)) };
+}
+
+/** Another copy of the request has another time. */
+function isSameAnswer(sent: Answer, stored?: Event): boolean {
+  const { body, request } = (stored?.data ?? {}) as Partial<Answer>;
+  return body === sent.body && Number(request?.time) === sent.request.time;
 }

@@ -49,6 +49,15 @@ export class Declined extends Error {
     if (!Number.isInteger(status) || status < 400 || status > 499) throw new RangeError(`${status} is no status of a refusal; choose one from 400 to 499`);
     [this.data, this.status] = [data, status];
   }
+
+  /** With this and `expose`, the error handlers of web frameworks take it for a refusal that the client may read. */
+  get statusCode(): number {
+    return this.status;
+  }
+
+  get expose(): boolean {
+    return true;
+  }
 }
 
 /** The connection has ended before the answer came. It never reaches users: the client asks again. */

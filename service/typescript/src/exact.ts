@@ -13,6 +13,9 @@ export class Decimal {
   }
 }
 
+/** A value has `NaN` or an infinite number. */
+export class NotFinite extends TypeError {}
+
 /**
  * How the numbers in data are read. `native`: as a `number`, unless that would change them. `bigint`: each whole number as a
  * `bigint`, and others as a `Decimal`. `decimal`: each as a `Decimal`.
@@ -36,6 +39,14 @@ export function parse(text: string, numbers: Numbers = "native"): unknown {
 
 export function stringify(value: unknown): string {
   return JSON.stringify(value, mark).replace(MARKED, "$1");
+}
+
+/** As `stringify`, with the further arguments of `JSON.stringify`. */
+export function formatted(value: unknown, replacer: (this: unknown, name: string, value: unknown) => unknown, spaces?: number | string): string {
+  function replaceAndMark(this: unknown, name: string, part: unknown): unknown {
+    return mark(name, replacer.call(this, name, part));
+  }
+  return (JSON.stringify(value, replaceAndMark, spaces) ?? "null").replace(MARKED, "$1");
 }
 
 /** A copy of what `parse` has read, as the data of an event. */
@@ -92,7 +103,7 @@ function revive(_: string, value: unknown): unknown {
 }
 
 function mark(_: string, value: unknown): unknown {
-  if (typeof value === "number" && !Number.isFinite(value)) throw new TypeError(`JSON has no ${value}`);
+  if (typeof value === "number" && !Number.isFinite(value)) throw new NotFinite(`JSON has no ${value}`);
   // `JSON` would write both as `{}`.
   if (value instanceof Map) return Object.fromEntries(value);
   if (value instanceof Set) return [...(value as Set<unknown>)];

@@ -3,28 +3,34 @@
 import { once } from "node:events";
 import { type ServerResponse, createServer } from "node:http";
 import type { ListenOptions } from "node:net";
-import { unescape } from "node:querystring";
+import { types as is } from "node:util";
 
-import type { ErrorRequestHandler, Express, Request, RequestHandler } from "express";
+import type { Express, Request, RequestHandler, Response } from "express";
 
-import { Expired } from "./decisions.js";
-import { KeyRefused } from "./dropped-types.js";
-import { BusError, Declined, Refused } from "./errors.js";
-import { stringify } from "./exact.js";
+import { activeTrace } from "./active-trace.js";
+import { CLIENT } from "./bus.js";
+import { Declined } from "./errors.js";
+import { LIST_HEADERS } from "./express-drafts.js";
+import { handleErrors, passOn, respond } from "./express-errors.js";
+import { readUnparsedBody } from "./express-requests.js";
+import { routeOf, sentParametersOf } from "./express-routes.js";
+import { type Exchange, Run, UnkeptResponse } from "./express-runs.js";
+import { callerOf, userOf } from "./express-users.js";
 import { type Health, responseOf } from "./health.js";
-import { InvalidKey, KEY_RULE } from "./invalid-keys.js";
-import { idOf } from "./recorded.js";
+import { type Header, KeptRefusal, type KeptResponse } from "./kept-responses.js";
+import { type Request as RequestToRecord, checkedStatus, idOf } from "./recorded.js";
+import { sentBodyOf } from "./sent-bodies.js";
 import type { Service } from "./service.js";
 import { noteDefinition, noteWrapper } from "./step-report.js";
 import type { SchedulingStep } from "./step.js";
+import { Latch, timerMs } from "./waiting.js";
+
+export { handleErrors };
 
 const IDEMPOTENCY_KEY = /^[ -~]{1,256}$/;
-// A client repeats a request that got one of these, so they must not be kept.
-const PASSING_STATUSES = [408, 425, 429];
+const REPLAYED = "Idempotent-Replayed";
 // After the service has stopped, a client that stalls holds up the end for so long.
 const CLOSE_WITHIN_MS = 5_000;
-// A route whose segments are each fixed, or one parameter.
-const PLAIN_ROUTE = /^(\/(:\w+|[^/:*{}\\]*))+$/;
 
 /** What is recorded with a request, beside its content. */
 export interface RequestFacts {
@@ -34,6 +40,17 @@ export interface RequestFacts {
   readonly caller?: string;
 }
 
+/** What a decision gets beside its step and its request. */
+export interface DecisionContext extends RequestFacts {
+  /** This run's own response. Its status, headers and body are kept, and sent after the commit. It cannot stream. */
+  readonly response: Response;
+}
+
+export interface ServeOptions extends ListenOptions {
+  /** For so long after SIGTERM it still serves all requests, while `/readyz` fails. Give a load balancer that time to notice. */
+  lameDuckMs?: number;
+}
+
 /**
  * A route's handler that responds with `status` and with what `decide` returns. A repeat with the same `Idempotency-Key` gets
  * the first response. Refusals are kept too, so let a middleware check the form of a request.
@@ -41,47 +58,38 @@ export interface RequestFacts {
 export function decision<State, Events, Parameters = Record<string, string>, Body = Request["body"]>(
   service: Service<State, Events>,
   status: number,
-  decide: (step: SchedulingStep<State, Events>, request: Request<Parameters, unknown, Body>, facts: RequestFacts) => unknown,
+  decide: (step: SchedulingStep<State, Events>, request: Request<Parameters, unknown, Body>, context: DecisionContext) => unknown,
 ): RequestHandler<Parameters, unknown, Body> {
+  checkedStatus(status);
+  if (is.isGeneratorFunction(decide)) throw new TypeError("a decision is a generator, but its response is kept whole; take `*` out, and return the body");
   noteDefinition(decide);
-  return async (request, response, next) => {
-    const [{ method, body, headers }, key] = [request, request.get("Idempotency-Key")];
-    const facts = { time: Date.now(), caller: callerOf(response.locals.caller) };
-    const run = async (step: SchedulingStep<State, Events>) => {
-      try {
-        return (await decide(step, request, facts)) ?? null;
-      } catch (error) {
-        throw asDeclined(error) ?? error;
-      }
-    };
-    noteWrapper(run, decide);
+  const handler: RequestHandler = async (request, response, next) => {
     try {
-      if (key !== undefined && !IDEMPOTENCY_KEY.test(key)) throw new Declined("this is no Idempotency-Key; send 1 to 256 characters of ASCII", { status: 400 });
-      const asked = { method, ...routeOf(request as Request), body, status, key, ...facts };
-      const decided = await service.decide(run, { id: idOf(asked), request: asked, traceparent: headers.traceparent, tracestate: headers.tracestate });
-      response.set("Dacapo-Position", String(decided.position)).status(status).type("json");
-      response.send(stringify(decided.hasResult ? decided.result : { forgotten: true }));
+      const facts = { time: Date.now(), caller: callerOf(response.locals.caller) };
+      const [key, trace] = [keyOf(request), activeTrace() ?? { traceparent: request.headers.traceparent, tracestate: request.headers.tracestate }];
+      const exchange = { request, response, status, unparsed: await readUnparsedBody(request) };
+      const runOnce = (step: SchedulingStep<State, Events>) => {
+        const run = new Run(exchange);
+        return run.take((own) => decide(step, own as Request<Parameters, unknown, Body>, contextOf(run, facts)));
+      };
+      noteWrapper(runOnce, decide);
+      const asked = toRecord(exchange, key, facts);
+      const decided = await service.decide(runOnce, { id: idOf(asked), request: asked, ...trace });
+      const kept = decided.response as KeptResponse;
+      kept.followUp?.();
+      response.set("Dacapo-Position", String(decided.position));
+      send(response, kept, decided.isRepeat);
     } catch (error) {
-      handleErrors(error, request as Request, response, next);
+      if (response.headersSent) return next(error);
+      if (error instanceof UnkeptResponse) return send(response, error.response, false);
+      if (error instanceof KeptRefusal) setHeaders(response, error.keptHeaders, error.isRepeat);
+      passOn(error, request, response, next);
     }
   };
+  return handler as RequestHandler<Parameters, unknown, Body>;
 }
 
-/** Responds in JSON to refusals, also those of `express.json`, and with 503 if the bus has not answered. It passes other errors on. */
-export const handleErrors: ErrorRequestHandler = (thrown: unknown, request, response, next) => {
-  if (response.headersSent) return next(thrown);
-  const hasHeaders = thrown instanceof Error && "headers" in thrown;
-  const error = hasHeaders ? thrown : (asDeclined(thrown) ?? thrown);
-  if (error instanceof Expired) return respond(response, error.status, { error: error.message, ...(error.data as object) });
-  if (error instanceof Declined) return respond(response, error.status, { error: error.message, data: error.data ?? undefined });
-  if (error instanceof InvalidKey && error.isFaultOf(contentOf(request))) return respond(response, 400, { error: `invalid id; ${KEY_RULE}` });
-  if (!(error instanceof BusError) || error instanceof Refused) return next(error);
-  // Other errors may name the keys of other customers.
-  console.warn(`a request gets 503: ${error.message}`);
-  respond(response, 503, { error: error instanceof KeyRefused ? error.message : "the outcome is unknown; repeat the request with its Idempotency-Key" });
-};
-
-/** The handler for `/readyz`, if you do not use `serve`. */
+/** The handler for `/readyz`, if you do not use `serve`. Add it before a login, since a load balancer has no credentials. */
 export function readiness(service: { health(): Health }): (request: unknown, response: ServerResponse) => void {
   return (_, response) => respond(response, ...responseOf(service.health()));
 }
@@ -90,53 +98,67 @@ export function readiness(service: { health(): Health }): (request: unknown, res
  * Runs the app with `/readyz` and `handleErrors`, and the service, until SIGTERM or SIGINT. Rejects with `Refused` as `Service.run` does.
  * It goes on listening until the service has ended, so that no connection is refused meanwhile.
  */
-export async function serve<State, Events>(app: Express, service: Service<State, Events>, listen: ListenOptions): Promise<void> {
-  const ready = readiness(service);
+export async function serve<State, Events>(app: Express, service: Service<State, Events>, { lameDuckMs = 0, ...listen }: ServeOptions): Promise<void> {
+  if (!(lameDuckMs >= 0)) throw new RangeError(`the lame-duck period is ${lameDuckMs} ms; give it 0 or more`);
+  const ended = new Latch();
+  let lameDuck: NodeJS.Timeout | undefined;
+  const ready = readiness({ health: () => (lameDuck ? { isHealthy: false, reason: "the server is stopping" } : service.health()) });
   app.use(handleErrors);
-  const server = createServer((request, response) => void (/^\/readyz(\?|$)/.test(request.url ?? "") ? ready : app)(request, response));
+  const server = createServer((request, response) => {
+    // The client's next connection then leads to another instance.
+    if (lameDuck) response.setHeader("Connection", "close");
+    (/^\/readyz(\?|$)/.test(request.url ?? "") ? ready : app)(request, response);
+  });
   await once(server.listen(listen), "listening");
+  const end = () => ended.open();
+  const endLater = () => (lameDuck ??= setTimeout(end, timerMs(lameDuckMs)));
+  const atSigterm = lameDuckMs > 0 ? endLater : end;
+  process.once("SIGTERM", atSigterm).once("SIGINT", end);
   try {
-    await service.run();
+    await Promise.race([ended.opened, service.start().then(() => service[CLIENT].failure())]);
   } finally {
+    process.off("SIGTERM", atSigterm).off("SIGINT", end);
+    clearTimeout(lameDuck);
+    await service.stop();
     const timer = setTimeout(() => server.closeAllConnections(), CLOSE_WITHIN_MS);
     await once(server.close(), "close");
     clearTimeout(timer);
   }
 }
 
-/** A route stays in the log for ever. So each segment whose pattern Express does not tell, as in a router's prefix, becomes a parameter. */
-function routeOf(request: Request): { route: string; parameters: object } {
-  const { path } = (request.route ?? {}) as { path?: unknown };
-  const isPlain = typeof path === "string" && PLAIN_ROUTE.test(path);
-  const unknown = (isPlain ? request.baseUrl : request.baseUrl + request.path).split("/").slice(1).map(decodeURIComponent);
-  // A secret is known by its name.
-  const nameOf = (value: string) => (isPlain ? undefined : Object.keys(request.params).find((name) => request.params[name] === value));
-  const segments = unknown.map((value, n) => [nameOf(value) ?? `segment${n + 1}`, value] as const);
-  const own = isPlain && (path !== "/" || segments.length === 0) ? path : "";
-  const route = segments.map(([name]) => `/{${name}}`).join("") + own;
-  return { route, parameters: { ...request.query, ...Object.fromEntries(segments), ...request.params } };
+function keyOf(request: Request): string | undefined {
+  const key = request.get("Idempotency-Key");
+  if (key === undefined || IDEMPOTENCY_KEY.test(key)) return key;
+  throw new Declined("this is no Idempotency-Key; send 1 to 256 characters of ASCII", { status: 400 });
 }
 
-/** What the client has sent. An error handler gets no parameters of the route, so the segments of the path stand for them. */
-function contentOf(request: Request): unknown {
-  const segments = (request.baseUrl + request.path).split("/").filter(Boolean).map((segment) => unescape(segment));
-  return [segments, request.params, request.query, request.body];
+function contextOf(run: Run, facts: RequestFacts): DecisionContext {
+  // It is not enumerable, so a decision can put all its facts into an event.
+  return Object.defineProperty({ ...facts }, "response", { get: () => run.response }) as DecisionContext;
 }
 
-/** All objects would have the same text, and so share their idempotency keys. */
-function callerOf(given: unknown): string | undefined {
-  if (given === undefined || given === null) return undefined;
-  if (typeof given === "string" || typeof given === "number" || typeof given === "bigint") return String(given);
-  throw new TypeError("response.locals.caller is no text or number; give it the caller's id");
+function toRecord({ request, status, unparsed }: Exchange, key: string | undefined, facts: RequestFacts): RequestToRecord {
+  const { route, parameters } = routeOf(request);
+  const asked = { method: request.method, route, parameters, body: request.body as unknown, status, key, ...facts };
+  if (key === undefined) return { ...asked, adapter: {} };
+  const sentBody = sentBodyOf(request);
+  const sent = { parameters: sentParametersOf(request, route), body: sentBody ? sentBody.content(!unparsed) : (asked.body ?? unparsed) };
+  return { ...asked, adapter: { sent, user: facts.caller === undefined ? userOf(request) : undefined } };
 }
 
-/** A refusal in the form of the package `http-errors`. */
-function asDeclined(error: unknown): Declined | undefined {
-  if (!(error instanceof Error && "expose" in error && error.expose && "status" in error)) return undefined;
-  const status = Number(error.status);
-  return status >= 400 && status < 500 && !PASSING_STATUSES.includes(status) ? new Declined(error.message, { status }) : undefined;
+function send(response: Response, { status, body, encoding, headers }: KeptResponse, isRepeat: boolean): void {
+  const bytes = encoding && Buffer.from(JSON.parse(body) as string, encoding === "text" ? "utf8" : "base64");
+  if (bytes?.length !== 0) response.type({ json: "json", text: "text", base64: "bin" }[encoding ?? "json"]);
+  setHeaders(response.status(status), headers, isRepeat);
+  if (bytes?.length === 0) response.end();
+  else response.send(bytes ?? body);
 }
 
-function respond(response: ServerResponse, status: number, body: object): void {
-  response.writeHead(status, { "content-type": "application/json" }).end(stringify(body));
+function setHeaders(response: Response, headers: Header[] = [], isRepeat: boolean): void {
+  for (const [name] of headers) if (!LIST_HEADERS.includes(name)) response.removeHeader(name);
+  for (const [name, value] of headers) {
+    if (name === "vary") response.vary(value);
+    else response.appendHeader(name, value);
+  }
+  if (isRepeat) response.setHeader(REPLAYED, "true");
 }

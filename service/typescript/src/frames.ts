@@ -64,6 +64,7 @@ export interface Welcome {
   delivery_deadline_ms: number;
   folded?: { folds: Record<string, string[]>; unknown?: string[] };
   annexes?: boolean;
+  annex_version?: number;
 }
 
 export interface Failure {

@@ -47,8 +47,8 @@ export class Instance<State> extends Client {
   private readonly skips = new Skips(this);
   private readonly personal = new Personal(this);
   private readonly dropped: DroppedTypes;
-  /** Whether the bus lets the contents of recorded requests expire. */
-  hasAnnexes = false;
+  /** Which contents of recorded requests the bus lets expire. With 0 it keeps all for ever. */
+  annexVersion = 0;
   private welcomedAt = 0;
   protected readonly lanes: Lanes = new Lanes(this, (delivery) => this.handle(delivery));
   private readonly handlers: Handlers;
@@ -171,7 +171,7 @@ export class Instance<State> extends Client {
       case "rejected":
         return this.lanes.hear(frame);
       case "welcome":
-        [this.welcomedAt, this.hasAnnexes] = [frame.position, frame.annexes ?? false];
+        [this.welcomedAt, this.annexVersion] = [frame.position, frame.annex_version ?? (frame.annexes ? 1 : 0)];
         this.dropped.learn(frame, [...this.definition.folds.keys(), ...this.definition.retired]);
         return this.welcomed.open();
       case "events":

@@ -1,68 +1,43 @@
-/** What only the adapter for Express does, on a real bus. `DACAPO` names the binary. `puppet.js --express` serves the scenarios. */
+/** What only the adapter for Express does, on a real bus. `puppet.js --express` serves the scenarios. */
 
 import assert from "node:assert/strict";
-import { spawn } from "node:child_process";
 import { once } from "node:events";
-import { mkdtempDisposableSync } from "node:fs";
-import type { AddressInfo } from "node:net";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
-import { createInterface } from "node:readline";
+import { type AddressInfo, createServer } from "node:net";
 import { test } from "node:test";
 
 import express from "express";
 
-import { decision, handleErrors } from "../src/express.js";
+import { decision, handleErrors, serve } from "../src/express.js";
 import { Service } from "../src/index.js";
+import { World, poster } from "./express-world.js";
 
-interface Answered {
-  status: number;
-  request: { route: string; parameters: object; time: number };
-}
-
-const folder = mkdtempDisposableSync(join(tmpdir(), "express-"));
-const bus = spawn(process.env.DACAPO ?? "dacapo", ["serve", "--json", "--db", join(folder.path, "bus.db"), "--listen", "127.0.0.1:0"]);
-const [listening] = (await once(createInterface(bus.stdout), "line")) as [string];
-const address = (JSON.parse(listening) as { bus: string }).bus;
-const service = new Service("shop", () => 0, { address });
-
-const tellTime = decision(service, 201, (_step, _request, { time }) => ({ time }));
-const router = express.Router().post(["/notes/:token{/:page}", /^\/old\/\d+$/], tellTime).post("/orders/:id", tellTime);
-router.post("/cancel/:status", decision(service, 204, (_, { params }) => {
-  if (params.status !== "0") throw Object.assign(new Error("not now"), { status: Number(params.status), expose: true });
-}));
-service.fold("Used", (count) => count + 1);
-router.post("/keys/:name", decision(service, 200, (step, { params, body }) => {
-  step.schedule("Due", `order-${params.name}`, null, { afterMs: 60_000 });
-  step.emit("Used", params.name === "own" ? "the\nprogram's" : (body as { key: string }).key, null);
-}));
-router.post("/read/:name", async ({ params }, response) => void response.json(await service.state(`order-${params.name}`)));
-const server = express().set("env", "test").use(express.json()).use("/tenants/:tenant", router).use(router, handleErrors).listen(0, "127.0.0.1");
-
-function post(path: string, key = path, body = "{}"): Promise<Response> {
-  const headers = { "Idempotency-Key": key, "Content-Type": "application/json" };
-  return fetch(`http://127.0.0.1:${(server.address() as AddressInfo).port}${path}`, { method: "POST", headers, body });
-}
-
-async function lastRecords(count: number): Promise<Answered[]> {
-  const { events } = (await (await fetch(`${address}/v1/events?requests=true&type=RequestAnswered`)).json()) as { events: { data: Answered }[] };
-  return events.slice(-count).map(({ data }) => data);
-}
-
-try {
-  await Promise.all([service.start(), once(server, "listening")]);
+await World.during(async (world) => {
+  const { service } = world;
+  const tellTime = decision(service, 201, (_step, _request, { time }) => ({ time }));
+  const router = express.Router().post(["/notes/:token{/:page}", /^\/old\/\d+$/], tellTime).post("/orders/:id", tellTime);
+  router.post("/cancel/:status", decision(service, 204, (_, { params }) => {
+    if (params.status !== "0") throw Object.assign(new Error("not now"), { status: Number(params.status), expose: true });
+  }));
+  router.post("/keys/:name", decision(service, 200, (step, { params, body }) => {
+    step.schedule("Due", `order-${params.name}`, null, { afterMs: 60_000 });
+    step.emit("Used", params.name === "own" ? "the\nprogram's" : (body as { key: string }).key, null);
+  }));
+  router.post("/read/:name", async ({ params }, response) => void response.json(await service.state(`order-${params.name}`)));
+  router.post("/notes", decision(service, 200, (step, { body }) => step.emit("Noted", "notes", { note: body as unknown })));
+  router.post("/cut", decision(service, 200, (step) => step.emit("Noted", "notes", "😀".slice(0, 1))));
+  const post = await world.listen(express().use(express.json({ limit: "2mb" })).use("/tenants/:tenant", router).use(router, handleErrors));
 
   await test("the record has the route, its parameters, and the time that the decision saw", async () => {
     const [first, repeat] = [await post("/orders/7?tag=a&id=8"), await post("/orders/7?tag=a&id=8")];
-    const { time } = (await first.json()) as { time: number };
-    assert.deepEqual([first.status, repeat.status, await repeat.json()], [201, 201, { time }]);
-    const { request } = (await lastRecords(1))[0] ?? assert.fail();
+    const { time } = JSON.parse(first.text) as { time: number };
+    assert.deepEqual([first.status, repeat.status, JSON.parse(repeat.text)], [201, 201, { time }]);
+    const { request } = (await world.lastAnswers(1))[0] ?? assert.fail();
     assert.deepEqual([request.route, request.parameters, request.time], ["/orders/{id}", { id: "7", tag: "a" }, time * 1000]);
   });
 
   await test("no value of a path enters the recorded route", async () => {
     for (const path of ["/tenants/a%20b/orders/7", "/notes/sesame", "/old/7"]) await post(path);
-    assert.deepEqual((await lastRecords(3)).map(({ request }) => [request.route, request.parameters]), [
+    assert.deepEqual((await world.lastAnswers(3)).map(({ request }) => [request.route, request.parameters]), [
       ["/{segment1}/{segment2}/orders/{id}", { segment1: "tenants", segment2: "a b", id: "7" }],
       ["/{segment1}/{token}", { segment1: "notes", token: "(secret)" }],
       ["/{segment1}/{segment2}", { segment1: "old", segment2: "7" }],
@@ -71,7 +46,7 @@ try {
 
   await test("an exposed error is a kept refusal unless clients repeat it", async () => {
     for (const status of [404, 429, 503, 0]) assert.equal((await post(`/cancel/${status}`)).status, status || 204);
-    assert.deepEqual((await lastRecords(2)).map(({ status }) => status), [404, 204]);
+    assert.deepEqual((await world.lastAnswers(2)).map(({ status }) => status), [404, 204]);
   });
 
   await test("an invalid key gets 400 if the request has brought its fault", async () => {
@@ -84,13 +59,38 @@ try {
   await test("a malformed key or body gets 400 in JSON", async () => {
     for (const [key, body] of [["", "{}"], ["x".repeat(257), "{}"], ["k", "{"]]) {
       const response = await post("/orders/7", key, body);
-      assert.deepEqual([response.status, Object.keys((await response.json()) as object)], [400, ["error"]]);
+      assert.deepEqual([response.status, Object.keys(JSON.parse(response.text) as object)], [400, ["error"]]);
     }
   });
-} finally {
-  server.close();
-  await service.stop();
-  bus.kill();
-  await once(bus, "exit");
-  folder.remove();
-}
+
+  await test("input that can never be stored gets a 4xx, and the program's own fault 500", async () => {
+    const nested = (levels: number) => "[".repeat(levels) + "]".repeat(levels);
+    for (const body of ['["\\ud83d"]', '{"\\ud83d":1}', "[1e999]", nested(100), nested(1000), nested(50_000)]) {
+      assert.equal((await post("/notes", "notes", body)).status, 400, body.slice(0, 20));
+    }
+    assert.equal((await post("/notes", "notes", JSON.stringify(["x".repeat(1 << 20)]))).status, 413);
+    assert.deepEqual([(await post("/cut")).status, await world.events("key=notes")], [500, []]);
+  });
+
+  await test("a route that can never work is refused at the start", () => {
+    assert.throws(() => decision(service, 404, () => null), /no status of a success/);
+    assert.throws(() => decision(service, 200, function* () { yield 1; }), /generator/);
+  });
+
+  await test("in the lame-duck period, /readyz fails and requests are served, whatever the app's login", async () => {
+    const free = createServer().listen(0, "127.0.0.1");
+    await once(free, "listening");
+    const { port } = free.address() as AddressInfo;
+    await once(free.close(), "close");
+    const duck = new Service("duck", () => 0, { address: world.address });
+    const app = express().use((request, response, next) => (request.get("authorization") ? next() : response.sendStatus(401)));
+    const serving = serve(app.post("/orders", decision(duck, 201, () => null)), duck, { host: "127.0.0.1", port, lameDuckMs: 3_600_000 });
+    await duck.start();
+    const probe = async () => (await fetch(`http://127.0.0.1:${port}/readyz`)).status;
+    assert.equal(await probe(), 200);
+    process.emit("SIGTERM");
+    assert.deepEqual([await probe(), (await poster(port)("/orders", "duck", "", { authorization: "ann" })).status], [503, 201]);
+    process.emit("SIGINT");
+    await serving;
+  });
+});
