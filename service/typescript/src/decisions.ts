@@ -57,7 +57,7 @@ export class RequestNames {
     const data = {
       ...(record?.digests(this.key, secretFields.length > 0) ?? { hash: digest(["content", 1, this.route, 0, ""]) }),
       headers,
-      declined: headers && isRefusal,
+      raised: headers && isRefusal,
       status,
       body,
       body_encoding: encoding,
@@ -212,7 +212,7 @@ export class Decisions<State> {
     const { annexVersion, settings } = this.instance;
     if (answer.body.length >= CHECKED_FROM_LENGTH) checkData("the kept response", answer);
     if (annexVersion >= 2) return answer;
-    const { secret_hash, sent_hash, user_hash, headers, declined: _, ...rest } = answer;
+    const { secret_hash, sent_hash, user_hash, headers, raised: _, ...rest } = answer;
     if ((sent_hash || user_hash || headers) && !this.hasAskedForUpgrade) {
       this.hasAskedForUpgrade = true;
       settings.warn("this bus cannot keep the user of a request, what was sent, or the headers of a response, so repeats do without them; upgrade the bus");

@@ -10,9 +10,9 @@ import type { Digests, Recorded } from "./recorded.js";
 export const UNRECORDED = "decision";
 
 const OTHER_REQUEST = "this idempotency key was used with another request; use a new one for each different request";
-const OTHER_USER =
-  "this Idempotency-Key was used with other credentials, so this request has no effect; " +
-  "if the earlier request was yours, it may have taken effect, so check its outcome before you send it again";
+const CHECK_FIRST = "if the earlier request was yours, it may have taken effect, so check its outcome before you send it again";
+const OTHER_USER = `this Idempotency-Key was used with other credentials, so this request has no effect; ${CHECK_FIRST}`;
+const OTHER_DECISION = `this idempotency key was used with another request or decision, so this one has no effect; ${CHECK_FIRST}`;
 
 /** The data of a `RequestAnswered`. */
 export interface Answer extends Digests {
@@ -21,7 +21,7 @@ export interface Answer extends Digests {
   body_encoding?: KeptResponse["encoding"];
   headers?: Header[];
   /** It tells a refusal that has headers from a response that the decision has set. */
-  declined?: true;
+  raised?: true;
   request: { method: string; route: string; time?: unknown };
 }
 
@@ -32,10 +32,10 @@ export class Expired extends Declined {}
 export function checkUseOfId({ id, record }: { id?: string; record?: Recorded }, answer?: Event): void {
   const first = (answer?.data as Answer | undefined)?.request;
   const wasOfRequest = first !== undefined && first.route !== UNRECORDED;
-  if (record && !wasOfRequest) throw new Declined(OTHER_REQUEST, { status: 422 });
+  if (record && !wasOfRequest) throw new Declined(OTHER_DECISION, { status: 422 });
   if (record || !wasOfRequest) return;
   const collision = `the id ${JSON.stringify(id)} collides with the idempotency key of a request to ${first.method} ${first.route}, so this decision is not made`;
-  throw new Refused("id_has_other_content", `${collision}; give it an id that no client sends, or the same \`request\``);
+  throw new Refused("id_collision", `${collision}; give it an id that no client sends, or the same \`request\``);
 }
 
 /** The response of the first call. Throws if that was refused, or if this one is no repeat of it. */
@@ -43,7 +43,7 @@ export function repeatedResponse(answer: Event, tookEffect: boolean, record: Rec
   const first = answer.data as Answer;
   const [status, isForgotten] = [Number(first.status), Boolean(answer.attributes?.forgotten)];
   if (record) checkRequest(record, answer, tookEffect);
-  const mayBeRefusal = status >= 400 && !tookEffect && (first.declined || !first.headers);
+  const mayBeRefusal = status >= 400 && !tookEffect && (first.raised || !first.headers);
   if (isForgotten) {
     if (mayBeRefusal) throw new KeptRefusal({ message: first.body, data: undefined, status }, undefined, true);
     return { status, body: '{"forgotten":true}', isForgotten };
