@@ -70,7 +70,7 @@ export function decision<State, Events, Parameters = Record<string, string>, Bod
       const exchange = { request, response, status, unparsed: await readUnparsedBody(request) };
       const runOnce = (step: SchedulingStep<State, Events>) => {
         const run = new Run(exchange);
-        return run.take((own) => decide(step, own as Request<Parameters, unknown, Body>, contextOf(run, facts)));
+        return run.take((own) => decide(step, own as Request<Parameters, unknown, Body>, new RunContext(run, facts)));
       };
       noteWrapper(runOnce, decide);
       const asked = toRecord(exchange, key, facts);
@@ -126,15 +126,25 @@ export async function serve<State, Events>(app: Express, service: Service<State,
   }
 }
 
+/** Only its facts are enumerable, so a decision can put it into an event. */
+class RunContext implements DecisionContext {
+  readonly time: number;
+  readonly caller?: string;
+  readonly #run: Run;
+
+  constructor(run: Run, { time, caller }: RequestFacts) {
+    [this.time, this.caller, this.#run] = [time, caller, run];
+  }
+
+  get response(): Response {
+    return this.#run.response;
+  }
+}
+
 function keyOf(request: Request): string | undefined {
   const key = request.get("Idempotency-Key");
   if (key === undefined || IDEMPOTENCY_KEY.test(key)) return key;
   throw new Declined("this is no Idempotency-Key; send 1 to 256 characters of ASCII", { status: 400 });
-}
-
-function contextOf(run: Run, facts: RequestFacts): DecisionContext {
-  // It is not enumerable, so a decision can put all its facts into an event.
-  return Object.defineProperty({ ...facts }, "response", { get: () => run.response }) as DecisionContext;
 }
 
 function toRecord({ request, status, unparsed }: Exchange, key: string | undefined, facts: RequestFacts): RequestToRecord {

@@ -4,6 +4,8 @@
  * Stored digests rest on these texts, so they must never change.
  */
 
+import { isDeepStrictEqual } from "node:util";
+
 import { Decimal, parse, snapshot, stringify } from "./exact.js";
 import { DATA_DEPTH_MAX, isNested, sizeOf } from "./limits.js";
 
@@ -24,7 +26,7 @@ export interface Inputs {
 }
 
 /** `json` can be stored. `text` is no JSON, or has half a character. `unfit` is too deep, or no text at all. */
-type Body = { kind: "json"; value: unknown } | { kind: "text" | "unfit"; text?: string };
+type Body = { kind: "json"; value: unknown; text: string } | { kind: "text" | "unfit"; text?: string };
 
 export class Content {
   /** It covers the secrets too. */
@@ -33,6 +35,8 @@ export class Content {
   private readonly body: Body;
   private readonly bodyText: string;
   private readonly namesInBody = new Set<string>();
+  /** Whether each name is that of a secret. The items of a list repeat their names. */
+  private readonly checkedNames = new Map<string, boolean>();
   private maskedText?: string;
 
   constructor(private readonly head: [method: string, route: string, caller: string | null], inputs: Inputs, private readonly declared: readonly string[]) {
@@ -44,7 +48,10 @@ export class Content {
 
   /** It has a stand-in for each secret. */
   get masked(): string {
-    return (this.maskedText ??= this.joined(this.withoutSecrets(this.parameters), this.maskedBodyText()));
+    if (this.maskedText !== undefined) return this.maskedText;
+    const found = new Set<string>();
+    const [parameters, bodyText] = [this.withoutSecrets(this.parameters, found), this.maskedBodyText()];
+    return (this.maskedText = found.size === 0 && bodyText === this.bodyText ? this.whole : this.joined(parameters, bodyText));
   }
 
   get hasSecret(): boolean {
@@ -54,6 +61,11 @@ export class Content {
   /** As `whole`, but it also tells unfit bodies apart. */
   get exact(): string {
     return this.body.kind === "unfit" ? this.joined(this.parameters, canonical(this.body.text ?? STAND_IN)) : this.whole;
+  }
+
+  /** Whether these inputs have this content, as far as that shows without parsing them. It does for most requests. */
+  isPlainlyOf({ parameters, body }: Inputs): boolean {
+    return this.body.kind === "json" && Buffer.isBuffer(body) && (body.toString() || "null") === this.body.text && isDeepStrictEqual(parameters, this.parameters);
   }
 
   /** What may be put on record, and the names of what may not. */
@@ -71,26 +83,25 @@ export class Content {
 
   private maskedBodyText(): string {
     const { body, bodyText } = this;
-    const hasSecretName = (names: Set<string>) => [...names].some((name) => this.isSecret(name));
+    const hasSecretName = (names: Iterable<string>) => [...names].some((name) => this.isSecret(name));
     if (body.kind === "json") return hasSecretName(this.namesInBody) ? canonical(this.withoutSecrets(body.value)) : bodyText;
     // The secrets of a text cannot be told from the rest.
-    return body.kind === "text" && hasSecretName(new Set(wordsOf(body.text ?? ""))) ? canonical(STAND_IN) : bodyText;
+    return body.kind === "text" && hasSecretName(wordsOf(body.text ?? "")) ? canonical(STAND_IN) : bodyText;
   }
 
   private isSecret(name: string): boolean {
-    if (this.declared.includes(name.toLowerCase())) return true;
-    const words = name.replace(/(?<=[a-z])(?=[A-Z])/g, " ").toLowerCase().split(/\P{L}+/u);
-    return SECRET_PART.test(words.join("")) || words.some((word) => SECRET_WORDS.includes(word));
+    let isSecret = this.checkedNames.get(name);
+    if (isSecret === undefined) this.checkedNames.set(name, (isSecret = this.declared.includes(name.toLowerCase()) || isUsualSecret(name)));
+    return isSecret;
   }
 
-  /** `harmless` saves time, since the items of a list repeat their names. */
-  private withoutSecrets(value: unknown, found = new Set<string>(), harmless = new Set<string>()): unknown {
-    if (Array.isArray(value)) return value.map((item) => this.withoutSecrets(item, found, harmless));
+  private withoutSecrets(value: unknown, found?: Set<string>): unknown {
+    if (Array.isArray(value)) return value.map((item) => this.withoutSecrets(item, found));
     if (!isNested(value)) return value;
     const kept = Object.entries(value).map(([name, item]) => {
-      const isSecret = !harmless.has(name) && (found.has(name) || this.isSecret(name));
-      (isSecret ? found : harmless).add(name);
-      return [name, isSecret ? STAND_IN : this.withoutSecrets(item, found, harmless)];
+      if (!this.isSecret(name)) return [name, this.withoutSecrets(item, found)];
+      found?.add(name);
+      return [name, STAND_IN];
     });
     return Object.fromEntries(kept);
   }
@@ -111,6 +122,11 @@ export function isStorable(value: unknown, levels: number): boolean {
   return Object.keys(value).every((name) => !HALF_CHARACTER.test(name) && isStorable(value[name], levels - 1));
 }
 
+function isUsualSecret(name: string): boolean {
+  const words = name.replace(/(?<=[a-z])(?=[A-Z])/g, " ").toLowerCase().split(/\P{L}+/u);
+  return SECRET_PART.test(words.join("")) || words.some((word) => SECRET_WORDS.includes(word));
+}
+
 /** JSON would write `URLSearchParams` as `{}`. */
 function asFields(value: unknown): unknown {
   return value instanceof URLSearchParams ? Object.fromEntries(value) : value;
@@ -125,8 +141,9 @@ function bodyOf(given: unknown): Body {
   const sent = given instanceof Uint8Array || given instanceof ArrayBuffer ? new TextDecoder().decode(given) : given;
   const text = typeof sent === "string" ? sent : undefined;
   try {
-    const value = parse(text === undefined ? stringify(sent ?? null) : text.trim() || "null");
-    if (isStorable(value, BODY_DEPTH_MAX)) return { kind: "json", value };
+    const json = text === undefined ? stringify(sent ?? null) : text.trim() || "null";
+    const value = parse(json);
+    if (isStorable(value, BODY_DEPTH_MAX)) return { kind: "json", value, text: json };
     // This throws unless its depth is the only flaw.
     sizeOf(value);
     return { kind: "unfit", text };

@@ -62,8 +62,9 @@ export class Recorded {
     this.status = checkedStatus(request.status ?? 200);
     this.isOfAdapter = request.adapter !== undefined;
     this.content = contentOf(request);
-    this.sent = request.adapter?.sent ? contentOf(request.adapter.sent) : this.content;
-    this.user = request.adapter?.user;
+    const { sent, user } = request.adapter ?? {};
+    this.sent = !sent || this.content.isPlainlyOf(sent) ? this.content : contentOf(sent);
+    this.user = user;
     const { parameters, body, leftOut } = this.content.recordable();
     this.fields = {
       method,

@@ -7,6 +7,7 @@ import { brotliCompressSync, gzipSync } from "node:zlib";
 
 import express from "express";
 
+import { CLIENT } from "../src/bus.js";
 import { decision } from "../src/express.js";
 import { MultipartForm } from "../src/multipart.js";
 import { type Reply, World } from "./express-world.js";
@@ -40,6 +41,11 @@ await World.during(async (world) => {
     next();
   }, place);
   app.post("/uploads", (request, _, next) => void request.resume().on("end", next), place);
+  app.post("/signed", decision(service, 201, (step, _, { response }) => {
+    step.emit("Signed", "erika", { name: "Erika Example" });
+    response.location("/erika");
+  }));
+  app.post("/unpaid", decision(service, 201, (_step, _request, { response }) => response.status(402).json({ owed: 7 })));
   const post = await world.listen(app);
 
   await test("a response goes only to the credentials that have caused it", async () => {
@@ -118,6 +124,23 @@ await World.during(async (world) => {
     await service.decide((step) => step.emit("Settled", "settled", null), { id: "with events" });
     await service.decide(() => 7, { id: "with a result", keep: true });
     assert.deepEqual([kindOf(await post("/plain", "with events")), kindOf(await post("/plain", "with a result"))], [422, 422]);
+  });
+
+  await test("a forgotten record gets 409 if it had a user, and else its status without its headers", async () => {
+    const ask = (path: string, body: object) => fetch(`${world.address}/v1/${path}`, { method: "POST", headers: { "content-type": "application/json" }, body: JSON.stringify(body) });
+    const sendBoth = async () => [await post("/signed", "with a user", "{}", { authorization: "Bearer erika" }), await post("/signed", "without one")];
+    await ask("personal", { type: "Signed", fields: ["name"] });
+    await sendBoth();
+    await ask("forgotten", { persons: ["erika"] });
+    const [withUser, without] = await sendBoth();
+    assert.deepEqual([withUser?.status, without?.status, without?.text, without?.headers.get("location")], [409, 201, '{"forgotten":true}', null]);
+  });
+
+  await test("a bus that would keep them for ever gets no user and no headers", async () => {
+    service[CLIENT].annexVersion = 1;
+    const send = () => post("/unpaid", "former bus", "<a/>", { authorization: "Bearer ann", "content-type": "text/xml" });
+    for (const { status, text } of [await send(), await send()]) assert.deepEqual([status, text], [402, '{"owed":7}']);
+    assert.deepEqual(Object.keys((await world.lastAnswers(1))[0] ?? {}).sort(), ["body", "hash", "request", "status"]);
   });
 });
 
