@@ -57,6 +57,8 @@ interface Order {
   greet?: true;
   unguarded?: boolean;
   detached?: boolean;
+  spoils?: true;
+  races?: number;
   renews?: string;
   counts?: boolean;
   totals?: number;
@@ -190,6 +192,8 @@ async function statesOf({ keys, gate }: Line): Promise<unknown> {
 
 async function carryOut(order: Order, step: SchedulingStep<Account, Events>): Promise<void> {
   if (order.detached) return void carryOut({ ...order, detached: false }, step);
+  if (order.races) await Promise.race([sleep(order.races * 1000).then(() => step.emit("Made", "late", null)), sleep(0)]);
+  if (order.spoils) Object.assign(await step.state(order.account), { balance: -1 });
   if (order.totals || order.follows) return stateTotal(order, step);
   const [{ balance, name }, { amount }] = [await (order.unguarded ? accounts.stateUnguarded(order.account) : step.state(order.account)), order];
   if (order.counts) return step.emit("Stated", "statements", { events: (await accounts.read(order.account)).events.length });

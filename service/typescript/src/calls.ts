@@ -87,7 +87,17 @@ export interface Request {
 }
 
 export interface Requested {
-  call: { to: string; request: Request; deadline_ms: number; timeout_ms: number; expiry_ms?: number; retry_on?: readonly number[]; about: unknown };
+  call: {
+    to: string;
+    request: Request;
+    deadline_ms: number;
+    /** Tells a stated deadline from the default, which begins anew while an outside processes nothing. */
+    deadline_stated?: true;
+    timeout_ms: number;
+    expiry_ms?: number;
+    retry_on?: readonly number[];
+    about: unknown;
+  };
   answer: string;
 }
 
@@ -114,7 +124,9 @@ export function requested(to: string, given: Call): Requested {
     idempotency_key: given.idempotencyKey || undefined,
     body: body || undefined,
   };
-  const times = { deadline_ms: Math.round(deadlineMs), timeout_ms: Math.round(timeoutMs), expiry_ms: expiryMs && Math.round(expiryMs) };
+  const looksLikeDefault = given.deadlineMs !== undefined && Math.round(deadlineMs) === DEFAULT_DEADLINE_MS;
+  const deadline = { deadline_ms: Math.round(deadlineMs), ...(looksLikeDefault && { deadline_stated: true as const }) };
+  const times = { ...deadline, timeout_ms: Math.round(timeoutMs), expiry_ms: expiryMs && Math.round(expiryMs) };
   const call = { to, request, ...times, retry_on: retryOn?.length ? retryOn : undefined, about };
   // A courier does not check this, so that calls which are in the log are still sent.
   if (request.headers && "authorization" in request.headers) {

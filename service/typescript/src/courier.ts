@@ -124,6 +124,7 @@ export class Courier extends Instance<null> {
     const own = { credit, start: "beginning", rebuild: false, handlingMaxMs: Infinity, drainMaxMs: DRAIN_MAX_MS, retryParked: false } as const;
     super(new Definition(name, () => null, settings.warn), { ...options, ...own }, { ...settings, numbers: "native" });
     this.pace = new Pace(outside.pace);
+    this.definition.isOfApplication = false;
     this.definition.handlers.set(CALL_REQUESTED + name, async (event, step) => {
       const requested = event.data as Requested;
       if (await this.answeredCalls.has({ ...event, data: requested }, step.signal)) return;
@@ -288,6 +289,7 @@ export class Courier extends Instance<null> {
 
   /** An attempt that cannot have acted uses up no default deadline, for up to 30 days. */
   private renewsDeadline(event: CallEvent, { status, sent, retryAfterMs }: Reply): boolean {
+    if (event.data.call.deadline_stated) return false;
     const isUnprocessed = status === 425 || status === 429 || sent !== "perhaps";
     const isDefault = event.data.call.deadline_ms === DEFAULT_DEADLINE_MS || event.attributes?.[DEFAULT_DEADLINE] !== undefined;
     const isInTime = this.busClock.ageMs(event) + retryAfterMs < WAIT_MS_MAX;

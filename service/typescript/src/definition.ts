@@ -1,5 +1,6 @@
 /** What a service consists of, whether it runs on a bus or in a test. */
 
+import { copyIfPossible } from "./copies.js";
 import { BusError, Unreadable, type Warn, described } from "./errors.js";
 import type { Event } from "./events.js";
 import { asData } from "./exact.js";
@@ -38,14 +39,23 @@ export class Definition<State> {
   readonly readModels = new Map<string, Required<ReadModelOptions>>();
   readonly secrets: string[] = [];
   readonly retired: string[] = [];
+  /** A courier's handler is the client's own, so it is neither watched for pending work nor run twice. */
+  isOfApplication = true;
 
-  constructor(readonly name: string, readonly initial: () => State, readonly warn: Warn) {}
+  constructor(readonly name: string, private readonly makeInitial: () => State, readonly warn: Warn) {}
 
-  /** An event in today's form. Its data is a copy, since a fold may keep it in a state that the next one changes. */
+  /** The state of a key without events. It is a copy, since the application may return one object for all keys. */
+  initial(): State {
+    return copyIfPossible(this.makeInitial());
+  }
+
+  /** A copy of an event in today's form. A handler may change it, and a fold may keep it in a state that the next fold changes. */
   formed(stored: Event): Event {
     const [event, form] = [{ ...stored, data: asData(stored.data) }, this.forms.get(stored.type)];
+    if (stored.attributes) event.attributes = { ...stored.attributes };
     try {
-      return form ? { ...event, data: form(event) } : event;
+      // A form may fill in defaults that all its results share.
+      return form ? { ...event, data: copyIfPossible(form(event)) } : event;
     } catch (cause) {
       const help = `add its older form, or skip it on the key ${event.key} with \`--unreadable ${event.position}\``;
       throw new Unreadable(`${event.type} at ${event.position} cannot be read by ${this.name}: ${described(cause)}; ${help}`, { cause });

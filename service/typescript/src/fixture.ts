@@ -148,7 +148,7 @@ export class Fixture<State, Events = AnyEvents, Result = Event> {
       together: (keys) => Promise.all(keys.map((key) => known(key))),
       atEvent: cause && (() => known(cause.key, cause.position)),
     });
-    await step.take(decision);
+    await step.take(decision, undefined, cause);
     keep?.(step.result);
     const { events, guards } = step.demands(stepName(name, cause?.id ?? `decision-${this.events.length}`), [...folds.keys()]);
     checkBatch(events, events.length > 0 || cause ? guards.heads.length : 0);

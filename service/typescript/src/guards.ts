@@ -8,7 +8,10 @@
 import { AsyncLocalStorage } from "node:async_hooks";
 
 import type { Head } from "./frames.js";
+import type { PendingWork } from "./pending-work.js";
 import type { Reads } from "./reads.js";
+import type { Replay } from "./replay.js";
+import type { Known } from "./step.js";
 
 // A step with more guards fails, so further ones need not be kept. Work that outlives its step may read for ever.
 const GUARDS_MAX = 1024;
@@ -20,14 +23,18 @@ export interface Guards {
 }
 
 // That of the step whose function runs, also in the work that it has started.
-const running = new AsyncLocalStorage<Reach>();
+const running = new AsyncLocalStorage<Reach | undefined>();
 
-/** What a step has read past its own methods. */
+/** What a step has read and begun past its own methods. */
 export class Reach {
   /** Whether every event of the step's keys counts. */
   isWhole = false;
   /** The keys whose states it has read through its service, with the first versions that it saw. */
   readonly states = new Map<string, number>();
+  /** That of the present run of its function. */
+  work?: PendingWork;
+  /** It is there while a campaign runs the step more than once. */
+  replay?: Replay;
 
   /** Its reads through the service go through `reads`, too. A fixture's step has none. */
   constructor(readonly service: string, readonly reads?: Reads<unknown>) {}
@@ -37,9 +44,23 @@ export class Reach {
   }
 
   /** Runs a step's function, and finds out what it reads. */
-  watch(work: () => Promise<void>): Promise<void> {
+  watch<T>(work: () => T): T {
     return running.run(this, work);
   }
+
+  /** Fetches the states of keys. That is the client's work, and not the step's. `how` tells the kinds of reads apart. */
+  read<State>(how: string, keys: string[], fetch: () => Promise<Known<State>[]>): Promise<Known<State>[]> {
+    return outsideOfStep(() => this.replay?.read(how, keys, fetch) ?? fetch());
+  }
+}
+
+/** The step that makes the present call, if any. */
+export function runningStep(): Reach | undefined {
+  return running.getStore();
+}
+
+export function outsideOfStep<T>(work: () => T): T {
+  return running.run(undefined, work);
 }
 
 /** The step of this service that makes the present call, if any. */

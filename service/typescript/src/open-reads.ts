@@ -2,7 +2,7 @@
  * The reads that a step's function has begun and not awaited, as in `forEach(async …)`. The step waits for them, so that it commits whole.
  *
  * - It waits while a read is open, and then for one turn of the loop, in which the callers emit or begin the next read.
- * - It waits for nothing else, since work may be meant to outlive it. What that emits later is not committed.
+ * - It waits however long a read takes. `PendingWork` waits for other work, and only briefly.
  * - If a read fails meanwhile, the step fails. So it does at an unhandled rejection, since that may be the error of a caller.
  */
 
@@ -14,6 +14,7 @@ const { setImmediate } = timers;
 export class OpenReads {
   private readonly open = new Set<Promise<unknown>>();
   private begun = 0;
+  private awaited = 0;
 
   async track<T>(read: Promise<T>): Promise<T> {
     this.begun++;
@@ -35,8 +36,8 @@ export class OpenReads {
     // Without a listener of the program's own, Node ends the process, and nothing is committed.
     if (this.open.size > 0 && process.listenerCount("unhandledRejection") > 0) process.on("unhandledRejection", note);
     try {
-      for (let awaited = 0; awaited < this.begun; ) {
-        awaited = this.begun;
+      while (this.awaited < this.begun) {
+        this.awaited = this.begun;
         await Promise.all(this.open);
         await new Promise((resolve) => setImmediate(resolve));
       }

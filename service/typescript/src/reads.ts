@@ -51,11 +51,14 @@ export class Reads<State> {
   async together(keys: readonly string[], signal: AbortSignal): Promise<Known<State>[]> {
     const wanted = new Set(keys);
     let found = this.snapshot && (await this.allOn(this.snapshot, wanted, signal));
+    // The next read of a step's snapshot gets the same objects, and so does a key that is named twice.
+    const areShared = found !== undefined || wanted.size < keys.length;
     while (!found) {
       const snapshot = this.states.openSnapshot(wanted);
       found = await this.allOn(snapshot, wanted, signal).finally(() => this.states.closeSnapshot(snapshot));
     }
-    return keys.map((key) => this.note(key, found.get(key) as Known<State>));
+    const noted = (key: string) => this.note(key, found.get(key) as Known<State>);
+    return areShared ? Promise.all(keys.map((key) => this.states.copied(key, noted(key)))) : keys.map(noted);
   }
 
   /** To be called when the step's function has ended. A fold may have changed a state in its hands until now. */

@@ -16,7 +16,7 @@ import { Reads } from "./reads.js";
 import { type Request, recordOf } from "./recorded.js";
 import { Runner } from "./runner.js";
 import { noteDefinition } from "./step-report.js";
-import type { HandlerStep, SchedulingStep } from "./step.js";
+import type { HandlerStep, Known, SchedulingStep } from "./step.js";
 import { Latch } from "./waiting.js";
 
 const NAME_BYTES_MAX = 64;
@@ -24,7 +24,7 @@ const NAME_BYTES_MAX = 64;
 const EVERY_MIN_MS = 10;
 
 export interface ServiceOptions extends Omit<BusOptions, "source"> {
-  /** Its name within the service. The default is made of the host's name and the process's number. */
+  /** Its name within the service. Workers that share it add their numbers. The default is made of the host's name and the process's number. */
   instance?: string;
   /** Where a service begins that the bus does not know yet. Without it, that is the beginning, and its calls for old events are held. */
   start?: "beginning" | "now";
@@ -92,6 +92,7 @@ export class Service<State, Events = AnyEvents> extends Bus<Events> {
       throw new RangeError(`the timer ${name} has an interval of ${intervalMs} ms; give it ${EVERY_MIN_MS} ms or more`);
     }
     if (timers.has(name)) throw new TypeError(`two timers have the name ${name}; rename one of them`);
+    noteDefinition(handler);
     timers.set(name, { everyUs: Math.round(intervalMs * 1000), handler });
     return this;
   }
@@ -156,32 +157,32 @@ export class Service<State, Events = AnyEvents> extends Bus<Events> {
     }
   }
 
-  /** The state of a key as it is now. Do not change it. Within a step, it is guarded as that of `Step.state` is. */
+  /** A copy of a key's state as it is now. Within a step, it is guarded as that of `Step.state` is. */
   async state(key: string): Promise<Readonly<State>> {
     const runner = this[CLIENT];
     const source = readsOfRunningStep(runner) ?? runner.states;
-    const { state, version } = await runner.inTime(() => source.current(key), [key]);
+    const { state, version } = await readOne(runner, "state", key, () => source.current(key));
     readerOfState(runner.source)?.noteState(key, version);
     return state;
   }
 
   /**
-   * The states of keys in their order, at one position of the log that is no older than the call. Later events do not change them.
+   * Copies of the states of keys in their order, at one position of the log that is no older than the call.
    * Within a step, they are guarded as those of `step.states` are.
    */
   async states(keys: Iterable<string>): Promise<Readonly<State>[]> {
     const [runner, names] = [this[CLIENT], listed(keys)];
-    const reads = readsOfRunningStep(runner) ?? new Reads(runner.states);
-    const found = await runner.inTime((signal) => reads.together(names, signal), reads.awaited);
-    const reader = readerOfState(runner.source);
+    const [reads, reader] = [readsOfRunningStep(runner) ?? new Reads(runner.states), readerOfState(runner.source)];
+    const fetch = () => runner.inTime((signal) => reads.together(names, signal), reads.awaited);
+    const found = await (reader?.read("states", names, fetch) ?? fetch());
     found.forEach(({ version }, n) => reader?.noteState(names[n] as string, version));
     return found.map(({ state }) => state);
   }
 
-  /** The state of a key without a guard: a step commits although the key has later events. All that it reads still holds at one position. */
+  /** A copy of a key's state without a guard: a step commits although the key has later events. All that it reads still holds at one position. */
   async stateUnguarded(key: string): Promise<Readonly<State>> {
     const [runner, reads] = [this[CLIENT], readsOfRunningStep(this[CLIENT])];
-    return (await runner.inTime(() => reads?.unguarded(key) ?? runner.states.current(key), [key])).state;
+    return (await readOne(runner, "unguarded", key, () => reads?.unguarded(key) ?? runner.states.current(key))).state;
   }
 
   /**
@@ -224,6 +225,12 @@ function readsOfRunningStep<State>({ definition, source, states }: Runner<State>
   definition.demandStates();
   const reads = readerOfState(source)?.reads as Reads<State> | undefined;
   return reads?.states === states && !reads.hasEnded ? reads : undefined;
+}
+
+async function readOne<State>(runner: Runner<State>, how: string, key: string, cached: () => Promise<Known<State>>): Promise<Known<State>> {
+  const fetch = () => runner.inTime(async () => [await runner.states.copied(key, await cached())], [key]);
+  const [known] = await (readerOfState(runner.source)?.read(how, [key], fetch) ?? fetch());
+  return known as Known<State>;
 }
 
 function whileStopped<State>({ running, isSpent, definition }: Runner<State>, what: string): Definition<State> {

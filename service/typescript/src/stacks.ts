@@ -10,10 +10,18 @@ export interface Place {
   line: number;
 }
 
+/** Whose code a frame of the stack runs. A built-in function, such as `then`, is the engine's. */
+export type Author = "application" | "library" | "client" | "node" | "engine";
+
 const FRAME = /^\s+at (?:async )?(?:.*? \()?((?:file:\/\/)?\/.*):(\d+):(\d+)\)?$/gm;
 const CALLERS_MAX = 64;
+// A bundler names each library in a comment, or else writes very long lines.
+const BUNDLE = /^\s*\/[/*].*node_modules\/\S+\.[cm]?js|^.{2000}/m;
 
 const maps = new Map<string, { map: SourceMap; folder: string } | undefined>();
+const bundles = new Map<string, boolean>();
+/** By the file and the position in it. */
+const authors = new Map<string, Map<number, Author>>();
 let clientFolder: string | undefined;
 
 /** The innermost come first. */
@@ -39,6 +47,60 @@ export function callers(): Place[] {
     if (!isOfClient(place) && !isInstalled(place.path)) places.push(place);
   }
   return places;
+}
+
+/** The innermost frames below a function that is running. This is much faster than a stack as text. */
+export function callSites(below: (...args: never[]) => unknown, most: number): NodeJS.CallSite[] {
+  const holder: { stack?: unknown } = {};
+  const [limit, prepare] = [Error.stackTraceLimit, Reflect.get(Error, "prepareStackTrace") as unknown];
+  try {
+    Error.stackTraceLimit = most;
+    Error.prepareStackTrace = asCallSites;
+    Error.captureStackTrace(holder, below);
+    const { stack } = holder;
+    Error.stackTraceLimit = limit;
+    Error.prepareStackTrace = prepare as typeof asCallSites;
+    return Array.isArray(stack) ? (stack as NodeJS.CallSite[]) : [];
+  } catch {
+    // `Error` may be frozen.
+    return [];
+  }
+}
+
+export function authorOf(site: NodeJS.CallSite | undefined): Author {
+  const file = site?.getFileName();
+  if (!site || !file) return "engine";
+  if (file.startsWith("node:")) return "node";
+  const inFile = authors.get(file) ?? new Map<number, Author>();
+  let author = inFile.get(site.getPosition());
+  if (!author) {
+    author = authorAt(placeOf(site));
+    authors.set(file, inFile.set(site.getPosition(), author));
+  }
+  return author;
+}
+
+export function placeOf(site: NodeJS.CallSite): Place {
+  return original(pathOf(site.getFileName() ?? ""), site.getLineNumber() ?? 0, site.getColumnNumber() ?? 0);
+}
+
+function asCallSites(_: Error, sites: NodeJS.CallSite[]): unknown {
+  return sites;
+}
+
+function authorAt(place: Place): Author {
+  if (isOfClient(place)) return "client";
+  // Without a source map, the application's lines in a bundle cannot be told from those of its libraries.
+  return isInstalled(place.path) || isBundle(place.path) ? "library" : "application";
+}
+
+function isBundle(path: string): boolean {
+  try {
+    if (!bundles.has(path)) bundles.set(path, BUNDLE.test(readFileSync(path, "utf8")));
+  } catch {
+    bundles.set(path, false);
+  }
+  return bundles.get(path) === true;
 }
 
 function isOfClient(place: Place): boolean {
@@ -76,7 +138,7 @@ function readMap(path: string): { map: SourceMap; folder: string } | undefined {
 }
 
 function isInstalled(path: string): boolean {
-  return path.includes("/node_modules/");
+  return /[/\\]node_modules[/\\]/.test(path);
 }
 
 function pathOf(file: string): string {

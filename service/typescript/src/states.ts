@@ -6,7 +6,7 @@
  */
 
 import type { Client, KeyPage } from "./client.js";
-import { sizeOf } from "./copies.js";
+import { copyOf, sizeOf } from "./copies.js";
 import type { Definition } from "./definition.js";
 import type { DroppedTypes } from "./dropped-types.js";
 import { LogReplaced } from "./errors.js";
@@ -15,6 +15,7 @@ import type { FoldReport, How } from "./fold-report.js";
 import { RecentlyUsed } from "./recently-used.js";
 import { NOT_COPIED, Snapshot } from "./snapshots.js";
 import type { Known } from "./step.js";
+import { unlessAborted } from "./waiting.js";
 
 const KEYS_MAX = 100_000;
 // An instance has two caches. With its deliveries and reads, they fit into a heap of 256 MiB.
@@ -99,6 +100,16 @@ export class States<State> {
       const known = await this.fetch(key, (it) => it.version >= version, version);
       if (known.version === version) return known;
       this.drop(key);
+    }
+  }
+
+  /** A state that belongs to the caller alone: neither a fold nor another reader can reach it. */
+  async copied(key: string, { state, version, since, through }: Known<State>, signal?: AbortSignal): Promise<Known<State>> {
+    try {
+      return { state: copyOf(state), version, since, through };
+    } catch {
+      const folding = this.foldAnew(key, version);
+      return { state: await (signal ? unlessAborted(signal, folding) : folding), version, since, through };
     }
   }
 

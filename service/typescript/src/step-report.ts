@@ -3,6 +3,7 @@
 import { createHash } from "node:crypto";
 import { openSync, writeSync } from "node:fs";
 
+import type { Difference } from "./differences.js";
 import { described } from "./errors.js";
 import type { Event, NewEvent } from "./events.js";
 import { type Place, callers, placesOf } from "./stacks.js";
@@ -23,12 +24,14 @@ let opened: { file: number; release: number } | undefined;
 /** One run of a handler or a decision. A handler is also reported when it begins, since a crash may end it. */
 export class StepReport {
   private readonly fields: object;
+  private readonly definition?: Place[];
   private readonly reads: object[] = [];
   private readonly emits: object[] = [];
 
   constructor(private readonly service: string, handler?: object, event?: Event) {
     const id = (process.pid % 2 ** 20) * 2 ** 32 + ++count;
-    this.fields = { id, service, kind: event ? "handler" : "decision", position: event?.position, stack: handler && definitionOf(handler) };
+    this.definition = handler && definitionOf(handler);
+    this.fields = { id, service, kind: event ? "handler" : "decision", position: event?.position, stack: this.definition };
     if (event) write(this.fields);
   }
 
@@ -47,6 +50,16 @@ export class StepReport {
   /** Reports an event that came after the step's end. A campaign fails for it. */
   emittedLate(type: string, key: string): void {
     write({ service: this.service, late: { type, key, stack: callers() } });
+  }
+
+  /** Forgets what an earlier run of the step has done. */
+  beginAgain(): void {
+    this.reads.length = this.emits.length = 0;
+  }
+
+  /** Reports that two runs on the same reads have done different things. A campaign fails for it. */
+  differed(difference: Difference): void {
+    write({ service: this.service, difference: { ...difference, stack: difference.stack ?? this.definition ?? [] } });
   }
 
   end(): void {

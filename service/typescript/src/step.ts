@@ -3,21 +3,23 @@
 import { isDeepStrictEqual } from "node:util";
 
 import { type Call, requested } from "./calls.js";
-import type { Decision, Definition } from "./definition.js";
+import type { Decision, Definition, Handler } from "./definition.js";
 import { BusError } from "./errors.js";
 import { type AnyEvents, type Event, type NewEvent, listed } from "./events.js";
 import { keepingNumbers } from "./exact.js";
-import { type Guards, Reach } from "./guards.js";
+import { type Guards, Reach, outsideOfStep } from "./guards.js";
 import { CALL_REQUESTED } from "./ids.js";
 import { marked } from "./large-numbers.js";
 import { OpenReads } from "./open-reads.js";
+import { PendingWork } from "./pending-work.js";
 import type { Reads } from "./reads.js";
 import { CANCELLED, type Due, SET, cancelling, setting } from "./schedule.js";
+import { SecondRuns, isRunTwice } from "./second-runs.js";
 import { IS_REPORTING, StepReport } from "./step-report.js";
 
 /** One decision. Its events enter the log together, and only if no state that it has read has changed; else it is made again. */
 export interface Step<State, Events = AnyEvents> {
-  /** The state of a key, without what this step emits. Do not change it. */
+  /** A copy of a key's state, without what this step emits. */
   state(key: string): Promise<Readonly<State>>;
   /** Adds an event to what this step produces, with a copy of the data. */
   emit<T extends keyof Events & string>(type: T, key: string, data: Events[T]): void;
@@ -36,8 +38,15 @@ export interface DecisionStep<State, Events = AnyEvents> extends Step<State, Eve
 
 /** The step that a decision or a timer gets. It is an interface of its own, so that a test's own `DecisionStep` needs none of this. */
 export interface SchedulingStep<State, Events = AnyEvents> extends DecisionStep<State, Events> {
-  /** The states of keys in their order, fetched together at one position of the log. Each is guarded as that of `state` is. */
+  /** Copies of the states of keys in their order, fetched together at one position of the log. Each is guarded as that of `state` is. */
   states(keys: Iterable<string>): Promise<Readonly<State>[]>;
+  /**
+   * Is as `state`, but returns the instance's own object, which saves time if that is large.
+   * Never change it. Use it before your next `await`, since a fold may change it in place from then on.
+   */
+  stateWithoutCopy(key: string): Promise<Readonly<State>>;
+  /** Begins work that the step does not wait for, and that cannot emit. It begins at once, in each run of the step. Its error is logged. */
+  background(work: () => unknown): void;
   /** Has the bus append an event once, when it is due. The timer replaces the one that this service has under the same key and name,
    * but not one of this very step. */
   schedule<T extends keyof Events & string>(type: T, key: string, data: Events[T], due: Due): void;
@@ -48,7 +57,7 @@ export interface SchedulingStep<State, Events = AnyEvents> extends DecisionStep<
 /** A handler gets a step that is both this and a `SchedulingStep`. */
 export interface HandlerStep<State, Events = AnyEvents> extends DecisionStep<State, Events> {
   /**
-   * The state of the handled event's key up to and with that event, however late it is handled. Do not change it.
+   * A copy of the state of the handled event's key up to and with that event, however late it is handled.
    * It is not guarded: later events of the key do not make the handler run again.
    */
   stateAtEvent(): Promise<Readonly<State>>;
@@ -64,7 +73,7 @@ export interface Known<State> {
   through: number;
 }
 
-/** Where a step gets its states. */
+/** Where a step gets its states. `one` and `atEvent` give those of the cache, if there are `reads`. A fixture folds each state anew. */
 export interface StateSource<State> {
   one(key: string): Promise<Known<State>>;
   together(keys: string[]): Promise<Known<State>[]>;
@@ -78,12 +87,14 @@ export class OpenStep<State> implements HandlerStep<State>, SchedulingStep<State
   events: NewEvent[] = [];
   result: unknown;
   hasSeenStates = false;
-  private readonly openReads = new OpenReads();
+  private openReads = new OpenReads();
   /** The timers that this step has set, by key and name. */
   private readonly timers = new Map<string, unknown>();
   private hasEnded = false;
   private hasSucceeded = false;
   private report?: StepReport;
+  private secondRuns?: SecondRuns;
+  private handledKey?: string;
 
   constructor(
     private readonly definition: Definition<State>,
@@ -95,20 +106,32 @@ export class OpenStep<State> implements HandlerStep<State>, SchedulingStep<State
 
   async state(key: string): Promise<State> {
     const reportRead = this.report?.reading(key);
-    return this.guarded(key, await this.openReads.track(this.source.one(key)), reportRead);
+    return this.guarded(key, await this.one("state", key, () => this.copied(key, this.source.one(key))), reportRead);
+  }
+
+  async stateWithoutCopy(key: string): Promise<State> {
+    const reportRead = this.report?.reading(key);
+    return this.guarded(key, await this.one("state", key, () => this.source.one(key)), reportRead);
   }
 
   async states(keys: Iterable<string>): Promise<State[]> {
     const names = listed(keys);
     const reportReads = names.map((key) => this.report?.reading(key));
-    const found = await this.openReads.track(this.source.together(names));
+    const found = await this.openReads.track(this.reach.read("states", names, () => this.source.together(names)));
     return found.map((known, n) => this.guarded(names[n] as string, known, reportReads[n]));
   }
 
   async stateAtEvent(): Promise<State> {
-    if (!this.source.atEvent) throw new BusError("this step handles no event; use `state`");
+    const [{ atEvent }, key] = [this.source, this.handledKey];
+    if (!atEvent || key === undefined) throw new BusError("this step handles no event; use `state`");
     this.hasSeenStates = true;
-    return (await this.openReads.track(this.source.atEvent())).state;
+    return (await this.one("at event", key, () => this.copied(key, atEvent()))).state;
+  }
+
+  background(work: () => unknown): void {
+    const { name, warn } = this.definition;
+    this.reach.replay?.noteOwnWork();
+    outsideOfStep(() => void (async () => work())().catch((error: unknown) => warn(`background work of ${name} has failed`, error)));
   }
 
   emit(type: string, key: string, data: unknown): void {
@@ -116,6 +139,7 @@ export class OpenStep<State> implements HandlerStep<State>, SchedulingStep<State
     const comesBackInAnother = type === SET || type.startsWith(CALL_REQUESTED);
     this.events.push({ type, key, ...(comesBackInAnother ? { data: keepingNumbers(data) } : marked(data)) });
     this.report?.emitted(type, key);
+    this.secondRuns?.noteEmit();
   }
 
   schedule(type: string, key: string, data: unknown, due: Due): void {
@@ -141,14 +165,25 @@ export class OpenStep<State> implements HandlerStep<State>, SchedulingStep<State
     if (attributes && emitted && !this.hasEnded) emitted.attributes = attributes;
   }
 
-  /** Runs the user's function on this step, and waits for the reads that it has begun. */
+  /** Runs a handler on this step. `formed` is a copy of the event for its first run. What a handler returns has no meaning. */
+  handle(handler: Handler<State>, event: Event, formed: Event): Promise<this> {
+    const unused = [formed];
+    const decision = async () => {
+      await handler(unused.pop() ?? this.definition.formed(event), this);
+    };
+    return this.take(decision, handler, event);
+  }
+
+  /** Runs the user's function on this step. In a campaign it may do so more than once, and then the last run counts. */
   async take(decision: Decision<State>, handler?: object, event?: Event): Promise<this> {
+    const { reads } = this.source;
+    this.handledKey = event?.key;
     if (IS_REPORTING) this.report = new StepReport(this.definition.name, handler ?? decision, event);
+    if (this.report && reads && this.definition.isOfApplication && isRunTwice(event)) {
+      this.secondRuns = new SecondRuns(this.reach, reads.states, this.report);
+    }
     try {
-      await this.reach.watch(async () => {
-        this.result = await decision(this);
-        await this.openReads.settled();
-      });
+      await (this.secondRuns?.compare(() => this.runAfresh(decision)) ?? this.run(decision));
       // A step that emits nothing needs no guards for these: it is enough that they hold at one position.
       for (const [key, version] of this.events.length > 0 ? this.reach.states : []) {
         this.report?.reading(key)(version);
@@ -177,6 +212,39 @@ export class OpenStep<State> implements HandlerStep<State>, SchedulingStep<State
     return { events, guards: { heads: [...left].map(([key, version]) => ({ key, version })), only } };
   }
 
+  /** Runs the function once, and waits for the reads and the work that it has begun. */
+  private async run(decision: Decision<State>): Promise<void> {
+    const { name, warn, isOfApplication } = this.definition;
+    const work = (this.reach.work = new PendingWork(name, warn));
+    if (isOfApplication) work.watch();
+    try {
+      const call = () => this.reach.watch(async () => decision(this));
+      this.result = await (this.reach.replay?.begin(call) ?? call());
+      await work.finished(() => this.openReads.settled());
+    } finally {
+      work.end();
+    }
+  }
+
+  /** Forgets what an earlier run has read and emitted, and runs the function. */
+  private async runAfresh(decision: Decision<State>): Promise<this> {
+    [this.events, this.result, this.openReads] = [[], undefined, new OpenReads()];
+    for (const noted of [this.read, this.timers, this.reach.states]) noted.clear();
+    this.report?.beginAgain();
+    await this.run(decision);
+    return this;
+  }
+
+  private async one(how: string, key: string, fetch: () => Promise<Known<State>>): Promise<Known<State>> {
+    const [known] = await this.openReads.track(this.reach.read(how, [key], async () => [await fetch()]));
+    return known as Known<State>;
+  }
+
+  private async copied(key: string, cached: Promise<Known<State>>): Promise<Known<State>> {
+    const states = this.source.reads?.states;
+    return states ? states.copied(key, await cached, this.signal) : cached;
+  }
+
   private guarded(key: string, { state, version }: Known<State>, reportRead?: (version: number) => void): State {
     reportRead?.(version);
     if (!this.read.has(key) && !this.hasEnded) this.read.set(key, version);
@@ -191,6 +259,7 @@ export class OpenStep<State> implements HandlerStep<State>, SchedulingStep<State
     const why = `${type} of ${key} is not published, since its step has ended; await all that emits`;
     // The caller may swallow the error.
     this.definition.warn(why);
-    throw new BusError(why);
+    // Nobody may be left to catch an error of the loser of a race, and Node would then end the process.
+    if (!this.reach.work?.hasLoser) throw new BusError(why);
   }
 }

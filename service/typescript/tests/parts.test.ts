@@ -262,7 +262,7 @@ await test("a large number keeps the digits that other languages read as an inte
   assert.deepEqual([made?.data, stringify(marked(data).data)], [data, '{"nanos":[1800000000000000000]}']);
 });
 
-await test("a step waits for its reads, and for nothing else", async () => {
+await test("a step waits for its reads, and not for its background work", async () => {
   const warnings: string[] = [];
   const fixture = new Fixture(new Service("shop", () => 0, { warn: (text) => warnings.push(text) }).fold("Taken", (count) => count + 1));
   const committed = new Latch();
@@ -274,7 +274,7 @@ await test("a step waits for its reads, and for nothing else", async () => {
       step.emit("Taken", key, null);
     };
     ["a", "b"].forEach((key) => void take(key));
-    late = committed.opened.then(() => take("late"));
+    step.background(() => void (late = committed.opened.then(() => take("late"))));
   });
   committed.open();
   await assert.rejects(late ?? Promise.resolve(), /Taken of late is not published/);
