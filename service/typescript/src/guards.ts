@@ -48,9 +48,16 @@ export class Reach {
     return running.run(this, work);
   }
 
-  /** Fetches the states of keys. That is the client's work, and not the step's. `how` tells the kinds of reads apart. */
+  /** Runs a read as the client's work. So the hooks that watch the step's own work spend no time on it. */
+  apart<T>(read: () => Promise<T>): Promise<T> {
+    const reading = outsideOfStep(read);
+    this.replay?.noteRead(reading);
+    return reading;
+  }
+
+  /** Fetches the states of keys, unless an earlier run has. `how` tells the kinds of reads apart. */
   read<State>(how: string, keys: string[], fetch: () => Promise<Known<State>[]>): Promise<Known<State>[]> {
-    return outsideOfStep(() => this.replay?.read(how, keys, fetch) ?? fetch());
+    return this.replay?.read(how, keys, fetch) ?? fetch();
   }
 }
 

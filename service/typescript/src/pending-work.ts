@@ -28,7 +28,7 @@ const PAUSE_MAX_MS = 16;
 const [PROMISE_FRAMES, TIMER_FRAMES] = [4, 9];
 const CHAINING = ["then", "catch", "finally"];
 const RACING = ["race", "any"];
-const COMBINING = [...RACING, "all", "allSettled"];
+const BEGINNING = [...RACING, "all", "allSettled", "try", "fromAsync"];
 // The source of a callback that only aborts a signal or settles a promise, and the names of what it calls.
 const [CALLED, HARMLESS] = [/[\w$]+(?=\s*(?:\?\.)?\()/g, /^(?:abort|resolve|reject|function|if|\w*Error|DOMException)$/];
 
@@ -40,6 +40,8 @@ interface Task {
   /** The `new Promise` whose executor has begun it. Whoever takes that promise decides how long to wait. */
   readonly owner?: Task;
   readonly timer?: Timer;
+  /** Whether it is an async function of the application that a library has called. */
+  readonly isCallback?: boolean;
   /** How many have awaited it, or called its `then`. */
   takers: number;
 }
@@ -70,7 +72,11 @@ export class PendingWork {
   private needsTurn = false;
   private readonly pending = new Set<Task>();
   private readonly errors = new Map<Task, unknown>();
+  /** The promises that libraries have constructed when the application called them. */
+  private readonly handedOut: Task[] = [];
   private latestConstructed?: Task;
+  /** The latest promise, if `Promise.withResolvers` has made it. A timer that is set next is taken to settle it. */
+  private latestDeferred?: Task;
   private latestAwait?: { promise: object; taken?: Task };
 
   constructor(private readonly service: string, private readonly warn: Warn) {}
@@ -109,16 +115,20 @@ export class PendingWork {
     // The built-in function that the code has called, if any.
     const called = depth > 0 ? (sites[depth - 1]?.getFunctionName() ?? "") : undefined;
     const isOwn = authorOf(sites[depth]) === "application";
+    this.latestDeferred = undefined;
     if (called === undefined && parent) {
       this.noteAwait(promise, parent);
     } else if (called === "Promise") {
       tasks.set(promise, (this.latestConstructed = { takers: 0 }));
+      if (authorOf(sites[depth]) === "library" && authorOf(sites[depth + 1]) === "application") this.handedOut.push(this.latestConstructed);
+    } else if (called === "withResolvers") {
+      tasks.set(promise, (this.latestDeferred = { takers: 0 }));
     } else if (called === undefined) {
       this.noteCall(promise, sites);
     } else if (parent && RACING.includes(called)) {
       this.hasLoser = true;
       for (let racer: object | undefined = parent; racer; racer = tasks.get(racer)?.parent) raced.add(racer);
-    } else if (isOwn && (parent ? CHAINING : COMBINING).includes(called)) {
+    } else if (isOwn && (parent ? CHAINING : BEGINNING).includes(called)) {
       this.follow(promise, { site: sites[depth], parent, owner: this.ownerOf(sites), takers: 0 });
     }
   }
@@ -135,7 +145,7 @@ export class PendingWork {
     const member = "_onImmediate" in timer ? "_onImmediate" : "_onTimeout";
     const callback = timer[member];
     if (typeof callback !== "function" || cannotEmit(callback)) return;
-    const task = { site: sites[depth], owner: this.ownerOf(sites), timer, takers: 0 };
+    const task = { site: sites[depth], owner: this.ownerOf(sites) ?? this.latestDeferred, timer, takers: 0 };
     this.pending.add(task);
     timer[member] = (...args: unknown[]) => {
       try {
@@ -152,7 +162,9 @@ export class PendingWork {
     for (let waitedMs = 0; ; ) {
       await readsSettled();
       for (const [task, error] of this.errors) if (task.takers === 0) throw error;
-      const task = [...this.pending].find(isUnawaited);
+      // A library awaits its callbacks. But nobody awaits the library, as in `forEach((item) => limit(async …))`.
+      const isLibraryUnawaited = this.handedOut.some(({ takers }) => takers === 0);
+      const task = [...this.pending].find((it) => isUnawaited(it) || (it.isCallback && isLibraryUnawaited));
       if (!task) return;
       if (waitedMs >= WAIT_MAX_MS) throw this.stillPending(task);
       const pauseMs = Math.min(waitedMs + 1, PAUSE_MAX_MS);
@@ -164,7 +176,9 @@ export class PendingWork {
   /** The call of an async function, which is the application's own, or a library's that the application has called. */
   private noteCall(promise: Promise<unknown>, sites: NodeJS.CallSite[]): void {
     const site = authorOf(sites[0]) === "library" ? sites[1] : sites[0];
-    if (authorOf(site) === "application") this.follow(promise, { site, owner: this.ownerOf(sites), takers: 0 });
+    if (authorOf(site) !== "application") return;
+    const isCallback = sites.slice(1).some((caller) => !caller.isAsync() && authorOf(caller) === "library");
+    this.follow(promise, { site, owner: this.ownerOf(sites), isCallback, takers: 0 });
   }
 
   /** To await what is no promise, V8 first wraps it in one, whose parent is the promise of the awaiting function. That takes nothing. */
@@ -195,11 +209,12 @@ export class PendingWork {
     if (task.takers === 0 && (!this.isWatching || task.owner)) this.warn(`work of ${this.service} that nobody awaits has failed`, error);
   }
 
-  private stillPending({ site }: Task): Error {
+  private stillPending({ site, timer }: Task): Error {
     const place = site && placeOf(site);
     const what = `a step of ${this.service} commits nothing, since work at ${place?.path}:${place?.line} may still emit`;
     const why = `nobody awaits it, and it is pending ${WAIT_MAX_MS} ms after the step's function has returned`;
-    return new Error(`${what}: ${why}; await it, as in \`for … of\` or \`Promise.all\`, or begin it by \`step.background\` if it emits nothing`);
+    const remedy = timer ? "clear the timer, use `step.schedule` for a later event" : "await it, as in `for … of` or `Promise.all`";
+    return new Error(`${what}: ${why}; ${remedy}, or begin it by \`step.background\` if it emits nothing`);
   }
 }
 

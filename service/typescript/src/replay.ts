@@ -12,7 +12,6 @@ import type { Known } from "./step.js";
 
 /** The step that each promise belongs to. */
 const owners = new WeakMap<object, Replay>();
-const reads = new WeakSet<object>();
 /** The step whose function or continuation is on the stack. Callbacks of timers and of IO are in no step. */
 let executing: Replay | undefined;
 let stopHooks: (() => void) | undefined;
@@ -20,6 +19,7 @@ let openReplays = 0;
 
 export class Replay {
   private hasOwnWork = false;
+  private readonly reads = new WeakSet<object>();
   private readonly unsettled = new Set<object>();
   /** What each source has given, in order, and how much of that the present run has used. */
   private readonly recorded = new Map<string, { values: unknown[]; used: number }>();
@@ -39,7 +39,9 @@ export class Replay {
     for (const source of this.recorded.values()) source.used = 0;
     const outer = enter(this);
     try {
-      return call();
+      const returned = call();
+      if (typeof returned === "object" && returned !== null && "then" in returned) this.noteAwaited(returned);
+      return returned;
     } finally {
       enter(outer);
     }
@@ -68,9 +70,11 @@ export class Replay {
       await new Promise((resolve) => process.nextTick(resolve));
     });
     this.latestRead = ended;
-    const read = ended.then(() => copies);
-    reads.add(read);
-    return read;
+    return ended.then(() => copies);
+  }
+
+  noteRead(promise: object): void {
+    this.reads.add(promise);
   }
 
   noteOwnWork(): void {
@@ -80,11 +84,15 @@ export class Replay {
   notePromise(promise: object, parent?: object): void {
     owners.set(promise, this);
     this.unsettled.add(promise);
-    if (parent && owners.get(parent) !== this && !reads.has(parent)) this.noteOwnWork();
+    if (parent) this.noteAwaited(parent);
   }
 
   noteSettled(promise: object): void {
     if (this.unsettled.delete(promise) && executing !== this) this.noteOwnWork();
+  }
+
+  private noteAwaited(promise: object): void {
+    if (owners.get(promise) !== this && !this.reads.has(promise)) this.noteOwnWork();
   }
 }
 

@@ -174,7 +174,7 @@ export class Service<State, Events = AnyEvents> extends Bus<Events> {
     const [runner, names] = [this[CLIENT], listed(keys)];
     const [reads, reader] = [readsOfRunningStep(runner) ?? new Reads(runner.states), readerOfState(runner.source)];
     const fetch = () => runner.inTime((signal) => reads.together(names, signal), reads.awaited);
-    const found = await (reader?.read("states", names, fetch) ?? fetch());
+    const found = await read(runner, "states", names, fetch);
     found.forEach(({ version }, n) => reader?.noteState(names[n] as string, version));
     return found.map(({ state }) => state);
   }
@@ -227,9 +227,15 @@ function readsOfRunningStep<State>({ definition, source, states }: Runner<State>
   return reads?.states === states && !reads.hasEnded ? reads : undefined;
 }
 
+/** Within a step, it is one of the step's reads. */
+function read<State>({ source }: Runner<State>, how: string, keys: string[], fetch: () => Promise<Known<State>[]>): Promise<Known<State>[]> {
+  const reader = readerOfState(source);
+  return reader ? reader.apart(() => reader.read(how, keys, fetch)) : fetch();
+}
+
 async function readOne<State>(runner: Runner<State>, how: string, key: string, cached: () => Promise<Known<State>>): Promise<Known<State>> {
   const fetch = () => runner.inTime(async () => [await runner.states.copied(key, await cached())], [key]);
-  const [known] = await (readerOfState(runner.source)?.read(how, [key], fetch) ?? fetch());
+  const [known] = await read(runner, how, [key], fetch);
   return known as Known<State>;
 }
 

@@ -104,28 +104,32 @@ export class OpenStep<State> implements HandlerStep<State>, SchedulingStep<State
     this.reach = new Reach(definition.name, source.reads as Reads<unknown> | undefined);
   }
 
-  async state(key: string): Promise<State> {
+  state(key: string): Promise<State> {
     const reportRead = this.report?.reading(key);
-    return this.guarded(key, await this.one("state", key, () => this.copied(key, this.source.one(key))), reportRead);
+    return this.reach.apart(async () => this.guarded(key, await this.one("state", key, () => this.copied(key, this.source.one(key))), reportRead));
   }
 
-  async stateWithoutCopy(key: string): Promise<State> {
+  stateWithoutCopy(key: string): Promise<State> {
     const reportRead = this.report?.reading(key);
-    return this.guarded(key, await this.one("state", key, () => this.source.one(key)), reportRead);
+    return this.reach.apart(async () => this.guarded(key, await this.one("state", key, () => this.source.one(key)), reportRead));
   }
 
-  async states(keys: Iterable<string>): Promise<State[]> {
+  states(keys: Iterable<string>): Promise<State[]> {
     const names = listed(keys);
     const reportReads = names.map((key) => this.report?.reading(key));
-    const found = await this.openReads.track(this.reach.read("states", names, () => this.source.together(names)));
-    return found.map((known, n) => this.guarded(names[n] as string, known, reportReads[n]));
+    return this.reach.apart(async () => {
+      const found = await this.openReads.track(this.reach.read("states", names, () => this.source.together(names)));
+      return found.map((known, n) => this.guarded(names[n] as string, known, reportReads[n]));
+    });
   }
 
-  async stateAtEvent(): Promise<State> {
-    const [{ atEvent }, key] = [this.source, this.handledKey];
-    if (!atEvent || key === undefined) throw new BusError("this step handles no event; use `state`");
-    this.hasSeenStates = true;
-    return (await this.one("at event", key, () => this.copied(key, atEvent()))).state;
+  stateAtEvent(): Promise<State> {
+    return this.reach.apart(async () => {
+      const [{ atEvent }, key] = [this.source, this.handledKey];
+      if (!atEvent || key === undefined) throw new BusError("this step handles no event; use `state`");
+      this.hasSeenStates = true;
+      return (await this.one("at event", key, () => this.copied(key, atEvent()))).state;
+    });
   }
 
   background(work: () => unknown): void {
@@ -165,16 +169,16 @@ export class OpenStep<State> implements HandlerStep<State>, SchedulingStep<State
     if (attributes && emitted && !this.hasEnded) emitted.attributes = attributes;
   }
 
-  /** Runs a handler on this step. `formed` is a copy of the event for its first run. What a handler returns has no meaning. */
+  /** Runs a handler on this step. `formed` is a copy of the event for its first run. */
   handle(handler: Handler<State>, event: Event, formed: Event): Promise<this> {
     const unused = [formed];
-    const decision = async () => {
-      await handler(unused.pop() ?? this.definition.formed(event), this);
-    };
-    return this.take(decision, handler, event);
+    return this.take(() => handler(unused.pop() ?? this.definition.formed(event), this), handler, event);
   }
 
-  /** Runs the user's function on this step. In a campaign it may do so more than once, and then the last run counts. */
+  /**
+   * Runs the user's function on this step. In a campaign it may do so more than once, and then the last run counts.
+   * `handler` is the handler or the periodic job that `decision` calls, if any. What those return has no meaning.
+   */
   async take(decision: Decision<State>, handler?: object, event?: Event): Promise<this> {
     const { reads } = this.source;
     this.handledKey = event?.key;
@@ -183,7 +187,7 @@ export class OpenStep<State> implements HandlerStep<State>, SchedulingStep<State
       this.secondRuns = new SecondRuns(this.reach, reads.states, this.report);
     }
     try {
-      await (this.secondRuns?.compare(() => this.runAfresh(decision)) ?? this.run(decision));
+      await (this.secondRuns?.compare(() => this.runAfresh(decision, !handler)) ?? this.run(decision));
       // A step that emits nothing needs no guards for these: it is enough that they hold at one position.
       for (const [key, version] of this.events.length > 0 ? this.reach.states : []) {
         this.report?.reading(key)(version);
@@ -218,7 +222,7 @@ export class OpenStep<State> implements HandlerStep<State>, SchedulingStep<State
     const work = (this.reach.work = new PendingWork(name, warn));
     if (isOfApplication) work.watch();
     try {
-      const call = () => this.reach.watch(async () => decision(this));
+      const call = () => this.reach.watch(() => decision(this));
       this.result = await (this.reach.replay?.begin(call) ?? call());
       await work.finished(() => this.openReads.settled());
     } finally {
@@ -227,12 +231,12 @@ export class OpenStep<State> implements HandlerStep<State>, SchedulingStep<State
   }
 
   /** Forgets what an earlier run has read and emitted, and runs the function. */
-  private async runAfresh(decision: Decision<State>): Promise<this> {
+  private async runAfresh(decision: Decision<State>, hasResult: boolean): Promise<{ events: NewEvent[]; result: unknown }> {
     [this.events, this.result, this.openReads] = [[], undefined, new OpenReads()];
     for (const noted of [this.read, this.timers, this.reach.states]) noted.clear();
     this.report?.beginAgain();
     await this.run(decision);
-    return this;
+    return { events: this.events, result: hasResult ? this.result : undefined };
   }
 
   private async one(how: string, key: string, fetch: () => Promise<Known<State>>): Promise<Known<State>> {

@@ -4,7 +4,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 
 import { withCallKeys } from "./call-keys.js";
 import { type Decisions, Outdated, RequestNames } from "./decisions.js";
-import type { Decision, Timer } from "./definition.js";
+import type { Timer } from "./definition.js";
 import { Inconsistent, Refused } from "./errors.js";
 import { newId } from "./events.js";
 import { TAKEN, ofTick } from "./ids.js";
@@ -72,13 +72,10 @@ export class Ticker<State> {
     const { decisions, instance, name, timer } = this;
     const request = new RequestNames(instance.source, `timer ${name}`, String(interval));
     const isAnswered = async () => (await instance.read(request.key, 0, [], signal)).version > 0;
-    const job: Decision<State> = async (step) => {
-      await timer.handler({ timer: name, time: interval * timer.everyUs }, step);
-    };
     let restarts = 0;
     const run = async (reads: Reads<State>) => {
       if (restarts++ >= RESTARTS_MAX) await this.keepsStartingAgain();
-      return decisions.step(reads, signal).take(job, timer.handler);
+      return decisions.step(reads, signal).take((step) => timer.handler({ timer: name, time: interval * timer.everyUs }, step), timer.handler);
     };
     return decisions.turn().during(async (turn) => {
       // The answer is read also after its commit: only an event that was read shows later that the log is another.

@@ -103,13 +103,14 @@ await test("clocks, random numbers, warm caches and the order of reads are no fi
 });
 
 await test("a step that awaits its own work runs once", async () => {
-  const ticks = new Set<() => void>();
+  const [ticks, loaded] = [new Set<() => void>(), sleep(0)];
   const ticker = setInterval(() => ticks.forEach((tick) => (ticks.delete(tick), tick())), 1);
   const decisions: Decision[] = [
     () => sleep(0),
     (step) => Promise.all([step.state("a"), readFile(REPORTS)]),
     () => new Promise<void>((resolve) => ticks.add(resolve)),
     () => service.read("a"),
+    () => loaded,
     (step) => step.background(() => {}),
   ];
   try {

@@ -1,5 +1,7 @@
 /** Steps commit whole, and no run changes what another one sees. Nothing here needs a bus. */
 
+/// <reference lib="es2024.promise" />
+
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
@@ -74,7 +76,10 @@ await test("a copy keeps unusual members", () => {
 });
 
 await test("a step waits for work that nobody awaits", async () => {
-  const { run } = await load<{ run: (work: () => unknown) => Promise<void> }>("node_modules/run.mjs", "export async function run(work) { await work(); }");
+  const QUEUE = `
+    export async function run(work) { await work(); }
+    export function enqueue(work) { return new Promise((resolve) => queueMicrotask(() => resolve(work()))); }`;
+  const { run, enqueue } = await load<Record<"run" | "enqueue", (work: () => unknown) => Promise<void>>>("node_modules/queue.mjs", QUEUE);
   const emit = (step: SchedulingStep<number>) => () => step.emit("Reserved", "tea", null);
   // oxlint-disable-next-line no-thenable -- The queries of many libraries are such objects.
   const query = { then: (resolve: () => void) => void sleep(5).then(resolve) };
@@ -85,6 +90,8 @@ await test("a step waits for work that nobody awaits", async () => {
     (step) => void reserve(step).catch(() => {}),
     (step) => void Promise.all([reserve(step), sleep(1)]),
     (step) => void run(() => reserve(step)),
+    (step) => void enqueue(async () => reserve(step)),
+    (step) => void enqueue(() => reserve(step)),
     (step) => void setTimeout(emit(step), 5),
     (step) => void setTimeout(() => void reserve(step, sleep(5).then(() => step.state("rum"))), 5),
     (step) => void setImmediate(emit(step)),
@@ -166,6 +173,11 @@ await test("what Node and libraries keep running fails no step", async (context)
     () => timers.push(setTimeout(() => controller.abort(), HOUR_MS), setInterval(() => timers.pop(), HOUR_MS).unref()),
     () => clearTimeout(setTimeout(() => timers.pop(), HOUR_MS)),
     () => Promise.race([sleep(1), new Promise((_, giveUp) => timers.push(setTimeout(() => giveUp(new Error("late")), HOUR_MS)))]),
+    () => {
+      const { promise, reject: giveUp } = Promise.withResolvers();
+      timers.push(setTimeout(() => giveUp(new Error("late")), HOUR_MS));
+      return Promise.race([sleep(1), promise]);
+    },
     (step) => step.background(() => [new Latch().opened.then(() => {}), timers.push(setTimeout(() => timers.pop(), HOUR_MS))]),
   ];
   for (const decision of decisions) await shop().keysOf(decision);
