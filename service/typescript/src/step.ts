@@ -223,7 +223,7 @@ export class OpenStep<State> implements HandlerStep<State>, SchedulingStep<State
     if (isOfApplication) work.watch();
     try {
       const call = () => this.reach.watch(() => decision(this));
-      this.result = await (this.reach.replay?.begin(call) ?? call());
+      this.result = await (this.reach.replay ? this.reach.replay.begin(call) : call());
       await work.finished(() => this.openReads.settled());
     } finally {
       work.end();

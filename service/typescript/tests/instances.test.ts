@@ -96,10 +96,12 @@ const WORKERS = `
   console.log("serves");`;
 
 for (const KIND of ["cluster", "threads"]) {
-  await test(`the workers of one program share a name, and those of a second program wait: ${KIND}`, { skip: process.platform !== "linux" }, async (context) => {
+  const skip = process.platform !== "linux";
+  await test(`the workers of one program share a name, and those of a second program wait: ${KIND}`, { skip }, async (context) => {
     writeFileSync(`${folder}/workers.mjs`, WORKERS);
     for (const expected of ["serves", "shut out"]) {
-      const program = spawn(process.execPath, [`${folder}/workers.mjs`], { env: { ...process.env, KIND, DACAPO_BUS: address }, stdio: ["ignore", "pipe", "inherit"] });
+      const env = { ...process.env, KIND, DACAPO_BUS: address };
+      const program = spawn(process.execPath, [`${folder}/workers.mjs`], { env, stdio: ["ignore", "pipe", "inherit"] });
       context.after(() => program.kill("SIGKILL") && once(program, "close"));
       const said: string[] = [];
       for await (const line of createInterface(program.stdout)) if (said.push(line) === 3) break;

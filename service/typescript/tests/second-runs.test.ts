@@ -96,8 +96,8 @@ await test("clocks, random numbers, warm caches and the order of reads are no fi
     (step) => ["a", "b", "c"].forEach((key, n) => void (n ? step.state(key) : step.states([key])).then(() => step.emit("Read", "order", key))),
   ];
   for (const decision of decisions) {
+    for (let round = 0; round < 10; round++) assert.ok((await runsOf(decision)) <= 2, String(decision));
     assert.deepEqual(await findings(decision, 3), [], String(decision));
-    assert.ok((await runsOf(decision)) <= 2);
   }
   assert.deepEqual(await findings((step) => step.emit("Made", "order", pooledIds.pop()), 3), []);
 });
