@@ -75,7 +75,7 @@ export class Ticker<State> {
     let restarts = 0;
     const run = async (reads: Reads<State>) => {
       if (restarts++ >= RESTARTS_MAX) await this.keepsStartingAgain();
-      return decisions.step(reads, signal).take((step) => timer.handler({ timer: name, time: interval * timer.everyUs }, step));
+      return decisions.step(reads, signal).take((step) => timer.handler({ timer: name, time: interval * timer.everyUs }, step), timer.handler);
     };
     return decisions.turn().during(async (turn) => {
       // The answer is read also after its commit: only an event that was read shows later that the log is another.
