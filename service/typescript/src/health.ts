@@ -2,6 +2,7 @@
 
 import { once } from "node:events";
 import { createServer } from "node:http";
+import { isMainThread } from "node:worker_threads";
 
 export interface Health {
   readonly isHealthy: boolean;
@@ -22,7 +23,9 @@ export async function serve(address: string, health: () => Health, signal: Abort
     response.end(JSON.stringify(body));
   });
   signal.addEventListener("abort", () => server.closeAllConnections());
-  await once(server.listen({ host: host || undefined, port: Number(port), signal }), "listening", { signal });
+  // Worker threads share the port, as the workers of a cluster do by themselves.
+  const reusePort = !isMainThread && process.platform === "linux";
+  await once(server.listen({ host: host || undefined, port: Number(port), reusePort, signal }), "listening", { signal });
 }
 
 export function responseOf({ reason, failingTimers: failing_timers }: Health): [status: number, body: object] {

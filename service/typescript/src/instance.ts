@@ -1,6 +1,5 @@
 /** An instance as the bus sees it: its session, and the way from a delivery to its completion. */
 
-import cluster from "node:cluster";
 import { randomBytes, randomInt } from "node:crypto";
 import { hostname } from "node:os";
 import { isDeepStrictEqual } from "node:util";
@@ -27,6 +26,7 @@ import { Skips, States } from "./states.js";
 import { type Known, OpenStep } from "./step.js";
 import { DECISIONS_YIELD_AT, HANDLERS_YIELD_AT, Turn, Turns } from "./turns.js";
 import { Latch, within } from "./waiting.js";
+import { IS_WORKER, claimName } from "./workers.js";
 
 export interface Options {
   instance?: string;
@@ -54,6 +54,8 @@ export class Instance<State> extends Client {
   private readonly handlers: Handlers;
   private readonly incarnation = randomInt(2 ** 48 - 1);
   private name: string;
+  /** Whether no other worker of this program has its name. If the name is taken all the same, a second program has it. */
+  private isNameClaimed = false;
   private welcomed = new Latch();
   private phase: "starting" | "working" | "stopping" = "starting";
   private readsAtEvents = false;
@@ -100,6 +102,8 @@ export class Instance<State> extends Client {
   }
 
   override async start(): Promise<void> {
+    const claimed = this.options.instance && claimName(this.source, this.options.instance);
+    if (claimed) [this.name, this.isNameClaimed] = [claimed, true];
     const [path, types] = [process.env.DACAPO_FOLDS, [...this.definition.folds.keys()]];
     if (path && types.length > 0) for (const it of [this.states, this.statesAtEvents]) it.report = new FoldReport(path, this.source, this.name, types);
     await super.start();
@@ -181,7 +185,7 @@ export class Instance<State> extends Client {
       case "error":
         if (frame.position !== undefined) return this.lanes.hear(frame);
         // Nobody chose the name for this very process.
-        if (frame.code === "instance_alive" && (this.options.instance === undefined || cluster.isWorker)) this.rename();
+        if (frame.code === "instance_alive" && (this.options.instance === undefined || (IS_WORKER && !this.isNameClaimed))) this.rename();
     }
     super.hear(frame);
   }
@@ -295,7 +299,7 @@ export class Instance<State> extends Client {
     const handler = this.definition.handlers.get(event.type);
     const formed = handler && (await this.unlessSkipped(event));
     try {
-      if (formed) await this.handlers.run(event.key, signal, () => step.take(() => handler(formed, step), handler, event));
+      if (formed) await this.handlers.run(event.key, signal, () => step.handle(handler, event, formed));
     } catch (error) {
       // It may have failed on a stale state, and no conflict would correct that.
       for (const key of step.read.keys()) this.states.doubt(key);
