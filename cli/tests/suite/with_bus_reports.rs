@@ -91,9 +91,29 @@ fn a_tick_that_always_fails_is_a_violation_in_python_and_one_that_recovers_is_no
 #[test]
 fn an_emit_after_its_step_fails_a_campaign() {
     let Some(subject) = Subject::in_python("late") else { return };
-    let late = "asyncio.get_running_loop().call_later(0.1, step.emit, 'Noted', event.key); step.emit";
+    // A step does not wait for the loser of a time-out.
+    let late = "async def late(): await asyncio.sleep(0.1); step.emit('Noted', event.key)
+    await asyncio.wait([asyncio.create_task(late())], timeout=0.01); step.emit";
     let failed = subject.with("counts.py", "step.emit", late);
     assert_prints(&failed, 1, &["VIOLATED steps_commit_whole", "has emitted Noted of k"]);
+}
+
+const DIFFERS: [&str; 3] = ["VIOLATED handlers_are_transactions", "has emitted Numbered of k", "in a second run"];
+
+#[test]
+fn a_step_that_counts_in_a_variable_fails_a_campaign_in_python() {
+    let Some(subject) = Subject::in_python("variable") else { return };
+    let counts = "globals()['n'] = globals().get('n', 0) + 1; step.emit('Numbered', event.key, n); step.emit";
+    let failed = subject.with("counts.py", "step.emit", counts);
+    assert_prints(&failed, 1, &[&DIFFERS[..], &["counts.py:"]].concat());
+}
+
+#[test]
+fn a_step_that_counts_in_a_variable_fails_a_campaign_in_typescript() {
+    let Some(subject) = in_typescript("typescript-variable") else { return };
+    let counts = "step.emit('Numbered', event.key, (globalThis.n = (globalThis.n ?? 0) + 1)); step.emit";
+    let failed = subject.with("counts.js", "step.emit", counts);
+    assert_prints(&failed, 1, &[&DIFFERS[..], &["counts.js:"]].concat());
 }
 
 #[test]

@@ -119,7 +119,8 @@ impl<'a> Past<'a> {
         let is_of_bus = promises.any(|promise| promise.name == self.violation.property);
         let is_of_handler =
             self.at(self.violation.step).is_some_and(|it| matches!(it.what, What::HandlerChecked { .. }));
-        !is_of_bus && !is_of_handler
+        // A program reports such a check itself, so no record has it.
+        !is_of_bus && !is_of_handler && self.violation.property != dacapo_properties::handlers::TRANSACTIONS.name
     }
 
     /// Whether the violated property is an invariant that the application itself has stated, on a bus.
