@@ -150,3 +150,32 @@ def a_step_waits_for_the_reads_that_it_has_begun(world):
     [completion] = [it for it in service.relay.all("complete") if it.get("events")]
     same(sorted(it["key"] for it in completion["guards"]), ["bob", "cy"])
     same((service.request("b", needs="bob", detached=True)[0], world.decided()), ("Done", [("Withdrawn", 1)] * 2))
+
+
+@rule("waiting")
+def a_late_emit_commits_no_half(world):
+    """Wait briefly for other work that the function has begun, and that may still emit. If it is still pending then, fail the step."""
+    world.serve(failures_max=1)
+    relay = world.service().relay
+    world.handled(world.publish(deposit(2), order("soon", detached=True, pause=0.05)))
+    same(world.decided(), [("Withdrawn", 1)])
+    position = world.publish(order("late", detached=True, pause=600))
+    until(lambda: relay.all("nack", position=position), "the step fails")
+
+
+@rule("waiting")
+def a_lost_race_fails_no_step(world):
+    """Do not wait for the loser of a race."""
+    world.serve()
+    relay = world.service().relay
+    world.handled(world.publish(deposit(2), order("raced", races=600)))
+    same((world.decided(), relay.all("nack")), ([("Withdrawn", 1)], []))
+
+
+@rule("waiting")
+def no_run_changes_what_another_one_sees(world):
+    """Give each run its own copy of a state that can be changed."""
+    world.serve()
+    service = world.service()
+    world.handled(world.publish(deposit(2), order("spoils", spoils=True)))
+    same((service.request("r", 9, spoils=True), service.state()), (("Declined", "has 1"), 1))

@@ -43,10 +43,22 @@ def a_release_may_begin_to_keep_results(world):
     service = world.service()
     world.publish(deposit(9))
     _, [position] = service.request("old")
-    same(keep(service, "old", request=post({})), {"kept": "none", "events": 1, "position": position, "is_repeat": True})
-    same([service.request("refused", 99), keep(service, "refused", request=post({}))], [("Declined", "has 8")] * 2)
-    answered_at = keep(service, "new", request=post({}))["position"]
+    same(keep(service, "old"), {"kept": "none", "events": 1, "position": position, "is_repeat": True})
+    same([service.request("refused", 99), keep(service, "refused")], [("Declined", "has 8")] * 2)
+    answered_at = keep(service, "new")["position"]
     same((service.request("new"), len(world.decided())), (("Done", [answered_at - 1]), 2))
+
+
+@rule("decide")
+def a_request_and_a_plain_decision_never_repeat_each_other(world):
+    """Clients choose the ids of requests, and the program those of its other decisions. If two of them collide, the later one fails."""
+    world.serve()
+    service = world.service()
+    world.publish(deposit(9))
+    service.request("plain")
+    keep(service, "requested", request=post({}))
+    same([keep(service, "plain", request=post({}))[0], service.request("requested")[0]], ["Declined", "Refused"])
+    same(len(world.decided()), 2)
 
 
 @rule("decide")

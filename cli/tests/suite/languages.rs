@@ -101,10 +101,28 @@ fn both_adapters_fit_their_frameworks() {
     let modules = ["websockets", "fastapi", "uvicorn", "httpx", "python_multipart"];
     let (Some(python), Some(built)) = (python_with(&modules), built()) else { return };
     let mut unittest = Command::new(python);
-    unittest.args(["-B", "-m", "unittest", "tests/test_fastapi.py"]).current_dir(format!("{SOURCE}/python"));
-    assert_prints(&printed(unittest.env("DACAPO", DACAPO)), 0, &["OK"]);
-    let tests = format!("{built}/typescript/dist/tests/express.test.js");
-    assert_prints(&printed(Command::new("node").args(["--test", &tests]).env("DACAPO", DACAPO)), 0, &["fail 0"]);
+    unittest.args(["-B", "-m", "unittest", "discover", "-s", "tests", "-p", "test_fastapi*.py"]);
+    assert_prints(&printed(unittest.current_dir(format!("{SOURCE}/python")).env("DACAPO", DACAPO)), 0, &["OK"]);
+    assert_passes_in_node(&built, &["express", "express-runs", "express-repeats"]);
+}
+
+/// Runs these test files of the client for TypeScript, one after the other.
+fn assert_passes_in_node(built: &str, names: &[&str]) {
+    let mut node = Command::new("node");
+    node.args(["--test", "--test-concurrency=1"]).env("DACAPO", DACAPO);
+    node.args(names.iter().map(|name| format!("{built}/typescript/dist/tests/{name}.test.js")));
+    assert_prints(&printed(&mut node), 0, &["fail 0", "skipped 0"]);
+}
+
+#[test]
+fn the_runs_of_a_step_are_independent_and_whole_in_both_clients() {
+    let (Some(python), Some(built)) = (python_with(&["h11", "websockets", "pydantic", "msgspec", "uvloop"]), built())
+    else {
+        return;
+    };
+    let unittest = ["-B", "-m", "unittest", "tests/test_steps.py"];
+    assert_prints(&printed(Command::new(python).args(unittest).current_dir(format!("{SOURCE}/python"))), 0, &["OK"]);
+    assert_passes_in_node(&built, &["steps", "instances", "second-runs"]);
 }
 
 /// Released programs rely on these rules, so they are judged whichever part of the scenarios runs above.
@@ -143,15 +161,13 @@ fn the_parts_of_both_clients_work_without_a_bus() {
     };
     let unittest = ["-B", "-m", "unittest", "tests/test_parts.py"];
     assert_prints(&printed(Command::new(python).args(unittest).current_dir(format!("{SOURCE}/python"))), 0, &["OK"]);
-    let tests = format!("{built}/typescript/dist/tests/parts.test.js");
-    assert_prints(&printed(Command::new("node").args(["--test", &tests])), 0, &["fail 0"]);
+    assert_passes_in_node(&built, &["parts"]);
 }
 
 #[test]
 fn the_npm_package_loads_under_require_jest_and_esbuild() {
     let Some(built) = built() else { return };
-    let tests = format!("{built}/typescript/dist/tests/package.test.js");
-    assert_prints(&printed(Command::new("node").args(["--test", &tests]).env("DACAPO", DACAPO)), 0, &["fail 0"]);
+    assert_passes_in_node(&built, &["package"]);
 }
 
 #[test]
