@@ -6,7 +6,7 @@ one takes effect, and the others find its events. A refusal writes an answer und
 A repeat must not run the function, and only the bus knows what other instances have decided. So a caller's id is looked up first.
 
 A result is kept in an answer at the end of the batch. The other events are the same with and without it, so releases that keep
-results and releases that do not can serve copies of one request. A decision without events has its answer under the first id.
+results and releases that do not can serve copies of one decision. A decision without events has its answer under the first id.
 
 An instance that stops refuses new decisions, and finishes the open ones. Without a bus it waits only for those that it has sent.
 """
@@ -16,25 +16,22 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from typing import Any, Generic
 
-from . import call_keys, exact, ids, lineages
+from . import call_keys, exact, ids, lineages, repeats
 from .client import AwaitedKeys
 from .data import plain
 from .definition import Decision
-from .errors import Declined, Inconsistent, Unanswered
-from .events import Draft, Event, Receipt, is_name, new_id
+from .errors import Declined, Inconsistent, Unanswered, log
+from .events import Draft, Event, Frame, Receipt, is_name, new_id
 from .guards import Guards
 from .instance import Instance
 from .invalid_keys import check_written_key
+from .kept_responses import NO_RESULT, KeptResponse, check_size
 from .reads import Reads
-from .recorded import Record
+from .recorded import AdapterRequest, PendingRecord, Record
 from .step import S, Step
 from .turns import Turn
 
 REQUEST_ANSWERED = "RequestAnswered"
-# The route of a decision whose request is not on record.
-UNRECORDED = "decision"
-# The attribute of an answer whose contents have expired.
-ABSENCE = "dacapoannex"
 
 
 @dataclass(frozen=True, slots=True)
@@ -58,10 +55,15 @@ class Terms:
 
     id: str | None
     keeps_result: bool
-    record: Record | None
+    pending_record: PendingRecord | None
     trace: Mapping[str, str]
     is_id_drawn: bool
     """The caller has given no id, so this is no repeat."""
+
+    @property
+    def keeps_response(self) -> bool:
+        """The decision of an adapter returns a `KeptResponse`, and each repeat gets one."""
+        return self.pending_record is not None and isinstance(self.pending_record.request, AdapterRequest)
 
 
 @dataclass(eq=False, slots=True)
@@ -69,12 +71,17 @@ class OpenDecision:
     """A call of `decide` that has not returned."""
 
     awaited: AwaitedKeys
+    record: Record | None = None
     was_sent: bool = False
+    in_doubt: list[KeptResponse] = field(default_factory=list)
+    """The responses whose receipts may have been lost with a connection."""
     ended: asyncio.Event = field(default_factory=asyncio.Event)
 
-
-class Expired(Declined):
-    """The first request under this id has expired. `data` has its `first_status`, and whether it `took_effect`."""
+    def own_response_in(self, answer: Event) -> KeptResponse | None:
+        """To the bus, a commit that is sent again is a repeat. The time of the request tells it from that of another copy."""
+        if not self.record or answer.data["request"].get("time") != self.record.content.fields.get("time"):
+            return None
+        return next((it for it in self.in_doubt if (it.status, it.body) == (answer.data["status"], answer.data["body"])), None)
 
 
 class RequestNames:
@@ -85,14 +92,15 @@ class RequestNames:
         self.key = f"request-{self.correlation}"
         self._route, self._id = route, id
 
-    def answer(self, step: Step[S], status: int = 200, body: object = None, record: Record | None = None, expires: bool = False) -> Draft:
+    def answer(self, step: Step[S], response: KeptResponse = NO_RESULT, record: Record | None = None, expires: bool = False) -> Draft:
         """The event that keeps its answer. Only one that `expires` may have a digest of secrets."""
         read = {"read": step._read} if step._read else {}
         request = {"method": "POST", "route": self._route, "key": self._id, **read, "emitted": len(step._events)}
-        answer = {"hash": ids.digest("content", 1, self._route, 0, ""), "status": status, "body": exact.dumps(body, ensure_ascii=False)}
+        answer = {"hash": record.content.hash if record else ids.digest("content", 1, self._route, 0, ""), **response.to_frame()}
         if record:
-            request, answer["hash"] = request | record.fields, record.hash
-            if secret_fields := record.secret_fields(str(answer["body"])):
+            request |= record.content.fields
+            answer |= record.further_hashes(self.key)
+            if secret_fields := record.secret_fields(f"{response.body} {response.headers or ''}"):
                 request |= {"secret_fields": secret_fields}
             if expires and (record.has_secret or secret_fields):
                 answer["secret_hash"] = record.secret_hash(self.key)
@@ -103,12 +111,15 @@ class Decisions(Generic[S]):
     def __init__(self, instance: Instance[S]) -> None:
         self.instance = instance
         self.open: list[OpenDecision] = []
+        self._has_warned_of_bus = False
 
     async def decide(self, decision: Decision[S], terms: Terms, awaited: AwaitedKeys) -> Decided:
         if self.instance.refuses_decisions:
             raise Unanswered(f"{self.instance.source} is stopping, so it has not made this decision; repeat the request")
         self.open.append(call := OpenDecision(awaited))
         try:
+            if terms.pending_record:
+                call.record = await terms.pending_record.computed()
             return await self._decide(decision, terms, call)
         finally:
             self.open.remove(call)
@@ -125,7 +136,7 @@ class Decisions(Generic[S]):
             if looks_first:
                 name, first = await self._look_up(own_id)
                 if first:
-                    return await self._outcome(name, first, terms)
+                    return await self._outcome(name, first, terms, call)
             looks_first = True
             try:
                 made = await self._make(decision, name, terms, call)
@@ -174,7 +185,9 @@ class Decisions(Generic[S]):
                 declined, step._events = error, []
             if terms.keeps_result:
                 # The result may hold values that were read without a guard, so a forgetting makes the step run again.
-                step._result, step._has_seen_states = plain(step._result), True
+                step._has_seen_states = True
+                if not terms.keeps_response:
+                    step._result = plain(step._result)
             elif not step._events and not (terms.id and declined):
                 # Nothing is committed, so nothing is guarded.
                 step._read.clear()
@@ -186,7 +199,7 @@ class Decisions(Generic[S]):
                 try:
                     if step._events or terms.keeps_result or terms.id and declined:
                         call.was_sent = True
-                        return await self._write(step, declined, name, terms)
+                        return await self._write(step, declined, name, terms, call)
                 except Inconsistent:
                     continue
                 # It may have found nothing to do because another copy has done it.
@@ -194,29 +207,30 @@ class Decisions(Generic[S]):
                     raise Anew()
                 return declined or Decided(None, False, [], 0, False)
 
-    async def _write(self, step: Step[S], declined: Declined | None, name: str, terms: Terms) -> Decided | Declined:
+    async def _write(self, step: Step[S], declined: Declined | None, name: str, terms: Terms, call: OpenDecision) -> Decided | Declined:
         service, is_personal = self.instance.source, self.instance.has_personal_fields
-        names = RequestNames(service, UNRECORDED, terms.id or name)
+        names = RequestNames(service, repeats.UNRECORDED, terms.id or name)
         events, guards = step._demands(name)
         for event in events:
             check_written_key(event.key)
         events = call_keys.assigned(names.correlation, events, in_request=is_personal)
         events = lineages.assigned(service, names.correlation, events, is_personal=is_personal)
-        answer, expires = None, self.instance.has_annexes
-        if declined:
-            answer = names.answer(step, declined.status, plain({"error": declined.message, "data": declined.data}), terms.record, expires)
-        elif terms.keeps_result:
-            answer = names.answer(step, terms.record.status if terms.record else 200, step._result, terms.record, expires)
+        answer = self._answer(names, step, declined, call.record) if declined or terms.keeps_result else None
         batch = [*events, replace(answer, id=f"{name}/{'answer' if events else 0}", expectation=None)] if answer else events
         if terms.trace:
             batch = [replace(event, attributes={**(event.attributes or {}), **terms.trace}) for event in batch]
-        receipts = await self.commit(batch, guards)
+        wire = self.instance.link.wire
+        try:
+            receipts = await self.commit(batch, guards)
+        finally:
+            if wire is not self.instance.link.wire and terms.keeps_response and not declined:
+                call.in_doubt.append(step._result)
         # The first copy may have had more events, or values that are forgotten by now.
         if terms.id and receipts[0].is_duplicate:
             raise Anew()
         if declined:
             return declined
-        result = self._read(answer.data["body"]) if answer else None
+        result = step._result if terms.keeps_response else self._read(answer.data["body"]) if answer else None
         return Decided(result, terms.keeps_result, receipts[: len(events)], receipts[-1].position, False)
 
     async def _look_up(self, id: str) -> tuple[str, Event | None]:
@@ -227,44 +241,53 @@ class Decisions(Generic[S]):
             first = await self.instance.event(f"{(name := ids.spare_name(service, 'decided', id))}/0")
         return name, first
 
-    async def _outcome(self, name: str, first: Event, terms: Terms) -> Decided:
+    async def _outcome(self, name: str, first: Event, terms: Terms, call: OpenDecision) -> Decided:
         """What a repeat gets."""
-        if first.type == REQUEST_ANSWERED:
-            return self._as_answered(first, [], terms)
-        events = [first]
-        while event := await self.instance.event(f"{name}/{len(events)}"):
-            events.append(event)
+        events: list[Event] = []
+        answer: Event | None = first
+        if first.type != REQUEST_ANSWERED:
+            events.append(first)
+            while event := await self.instance.event(f"{name}/{len(events)}"):
+                events.append(event)
+            answer = await self.instance.event(f"{name}/answer")
         receipts = [Receipt(event.position, event.version, is_duplicate=True) for event in events]
-        if terms.keeps_result and (answer := await self.instance.event(f"{name}/answer")):
-            return self._as_answered(answer, receipts, terms)
-        return Decided(None, False, receipts, events[-1].position, True)
+        repeats.check(str(terms.id), call.record, answer, took_effect=bool(events))
+        if answer and (refusal := repeats.refusal_in(answer, self._read, has_events=bool(events))):
+            raise refusal
+        if not answer or (events and not terms.keeps_result):
+            return Decided(None, False, receipts, events[-1].position, True)
+        has_result = not repeats.is_erased(answer)
+        if not terms.keeps_response:
+            return Decided(self._read(answer.data["body"]) if has_result else None, has_result, receipts, answer.position, True)
+        if own := call.own_response_in(answer):
+            return Decided(own, True, receipts, answer.position, False)
+        return Decided(repeats.response_in(answer), has_result, receipts, answer.position, True)
 
-    def _as_answered(self, answer: Event, receipts: list[Receipt], terms: Terms) -> Decided:
-        status, body, is_forgotten = int(answer.data["status"]), answer.data["body"], "forgotten" in answer.attributes
-        if terms.record and (ABSENCE in answer.attributes or (is_forgotten and "secret_hash" in answer.data)):
-            raise _expired(status, took_effect=bool(receipts))
-        if terms.record and not is_forgotten and answer.data["request"]["route"] != UNRECORDED and not _is_record_of(answer, terms.record):
-            raise Declined("this idempotency key was used with another request; use a new one for each different request", status=422)
-        if status >= 400:
-            said = {"error": body} if is_forgotten else self._read(body)
-            raise Declined(said["error"], said.get("data"), status=status)
-        return Decided(None if is_forgotten else self._read(body), not is_forgotten, receipts, answer.position, True)
+    def _answer(self, names: RequestNames, step: Step[S], declined: Declined | None, record: Record | None) -> Draft:
+        if declined:
+            response = KeptResponse.of_refusal(declined)
+        elif isinstance(step._result, KeptResponse):
+            response = step._result
+        else:
+            response = KeptResponse.of_value(record.status if record else 200, step._result)
+        answer = names.answer(step, response, record, self.instance.has_annexes)
+        if self.instance.annex_version < 2:
+            self._leave_out_what_would_not_expire(answer.data)
+        check_size(answer.data)
+        return answer
+
+    def _leave_out_what_would_not_expire(self, answer: Frame) -> None:
+        left_out = [answer.pop(name) for name in ("user_hash", "sent_hash", "headers") if name in answer]
+        if left_out and not self._has_warned_of_bus:
+            self._has_warned_of_bus = True
+            log.warning(
+                "repeats of requests lack their headers, and are compared neither by user nor by what was sent, "
+                "since this bus would keep those for ever; upgrade the bus"
+            )
 
     def _read(self, body: str) -> Any:
         numbers = self.instance.settings.numbers
         return exact.as_data(exact.loads(body, numbers), numbers)
-
-
-def _is_record_of(answer: Event, record: Record) -> bool:
-    secret_hash = answer.data.get("secret_hash")
-    return bool(answer.data["hash"] == record.hash and (secret_hash is None or secret_hash == record.secret_hash(answer.key)))
-
-
-def _expired(first_status: int, took_effect: bool) -> Declined:
-    """What any request gets under the id of one that has expired, since the two cannot be compared any more."""
-    effect = "took effect" if took_effect else "had no effect"
-    message = f"this idempotency key belongs to a request that has expired; that got {first_status} and {effect}, and this one has none"
-    return Expired(f"{message}; use a new key for a new request", {"first_status": first_status, "took_effect": took_effect}, status=409)
 
 
 class Anew(Exception):

@@ -51,6 +51,9 @@ class Declined(Exception):
     `message`, `data` and the HTTP `status` are kept in the log; a subclass is not.
     """
 
+    is_repeat = False
+    """Whether it comes from the log, since an earlier copy of the request was declined."""
+
     def __init__(self, message: str, data: Any = None, *, status: int = 409) -> None:
         if not 400 <= status < 500:
             raise ValueError(f"{status} is no status of a refusal; choose one from 400 to 499")

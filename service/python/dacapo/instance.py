@@ -55,6 +55,8 @@ class Instance(Client, Generic[S]):
         self._welcomed, self._welcomed_at = asyncio.Event(), 0
         # Whether the bus lets the contents of recorded requests expire.
         self.has_annexes = False
+        # From 2 on, it does so for their headers, `user_hash` and `sent_hash` too.
+        self.annex_version = 0
         self._name, self._incarnation = "", 0
         # The log, the folds, the forms and the dropped types that the states are made of.
         self._origin_of_states: object = None
@@ -173,6 +175,7 @@ class Instance(Client, Generic[S]):
                 self._lanes.hear(frame)
             case {"kind": "welcome"}:
                 self._welcomed_at, self.has_annexes = frame["position"], frame.get("annexes", False)
+                self.annex_version = frame.get("annex_version", 0)
                 self._dropped.learn(frame, self.definition.folds, self.definition.retired)
                 self._welcomed.set()
             case {"kind": "events"}:
