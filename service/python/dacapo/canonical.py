@@ -59,13 +59,16 @@ class Document:
 
     def _marked_number(self, text: str) -> str:
         """The encoder cannot write a given text as a number. So it writes a string, whose quotation marks are then removed."""
-        is_canonical = len(text) < 16 and text[-1] != "0" and "e" not in text and "E" not in text and "0.0000" not in text
-        if not is_canonical and (repr(_finite_float(text)) != text or text[-1] == "0" or "e" in text):
-            spelled = canonical(exact.loads(text))
-            self._growth, text = self._growth + len(spelled) - len(text), spelled
-            if self._growth > GROWTH_MAX:
-                raise ValueError("the numbers have too many digits")
-        return f"{self._mark}{text}{self._mark}"
+        if len(text) < 16 and "e" not in text and "E" not in text and not text.startswith(("0.0000", "-0.0")):
+            # A float keeps all these digits, and is written without an exponent.
+            return f"{self._mark}{text.rstrip('0').removesuffix('.')}{self._mark}"
+        near = _finite_float(text)
+        number = near if repr(near) == text else exact.native_fraction(text)
+        spelled = str(int(near) if isinstance(number, float) and near.is_integer() else number)
+        self._growth += len(spelled) - len(text)
+        if self._growth > GROWTH_MAX:
+            raise ValueError("the numbers have too many digits")
+        return f"{self._mark}{spelled}{self._mark}"
 
 
 def _finite_float(text: str) -> float:

@@ -30,6 +30,11 @@ def loads(text: str | bytes, numbers: Numbers = "native") -> Any:
     return _decoder(numbers).decode(text if isinstance(text, str) else text.decode())
 
 
+def native_fraction(text: str) -> float | Decimal:
+    near, exact = float(text), Decimal(text)
+    return near if Decimal(repr(near)) == exact else exact
+
+
 def as_data(value: Any, numbers: Numbers) -> Any:
     """What `loads` has read, as the data of an event."""
     if numbers == "native":
@@ -84,9 +89,4 @@ def _quick_decoder(numbers: Numbers) -> Callable[[str | bytes], Any]:
 
 
 def _fraction_reader(numbers: Numbers) -> Callable[[str], float | Decimal]:
-    return Decimal if numbers == "decimal" else _number
-
-
-def _number(text: str) -> float | Decimal:
-    near, exact = float(text), Decimal(text)
-    return near if Decimal(repr(near)) == exact else exact
+    return Decimal if numbers == "decimal" else native_fraction
