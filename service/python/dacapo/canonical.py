@@ -30,6 +30,11 @@ def canonical(value: Any) -> str:
     return exact.dumps(int(value) if isinstance(value, float) and value.is_integer() else value, ensure_ascii=False)
 
 
+def canonical_of_texts(value: Any) -> str:
+    """The same, but quicker, for a value without numbers."""
+    return _ENCODER.encode(value)
+
+
 class Document:
     """A text of JSON, which may be large. So the loops over its values run in C.
 
@@ -81,6 +86,8 @@ def _unused_surrogate(text: str) -> str:
     """Half a character that no string of this text can hold."""
     if not text.isascii():
         text.encode()
+    if "\\u" not in text:
+        return "\ud800"
     used = {int(code, 16) for code in set(_ESCAPED_HIGH_SURROGATE.findall(text))}
     if code := next((code for code in range(0xD800, 0xDC00) if code not in used), None):
         return chr(code)

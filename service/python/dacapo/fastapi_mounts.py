@@ -7,10 +7,10 @@ from typing import Any
 from fastapi import Request
 from fastapi.routing import APIRoute, RouteContext, iter_route_contexts
 from starlette.applications import Starlette
-from starlette.routing import BaseRoute, Host, Mount
+from starlette.routing import BaseRoute, Host, Mount, Route
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True)
 class Placement:
     route: RouteContext
     """The route with the prefixes, dependencies and defaults of the routers that include it."""
@@ -46,7 +46,8 @@ def mounted_at(mount: RouteContext) -> Any:
 
 
 def _find(route: APIRoute, routes: Sequence[BaseRoute], path: str) -> Placement | None:
-    for context in iter_route_contexts(routes):
+    # Most routes are neither this one nor hold it, and a context for each would cost time in each request.
+    for context in iter_route_contexts([it for it in routes if it is route or not isinstance(it, Route)]):
         candidate = context.original_route
         if candidate is route and context.path_regex.match(path):
             return Placement(context)

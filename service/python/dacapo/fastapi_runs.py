@@ -19,9 +19,10 @@ from .fastapi_forms import Form
 
 # What a request caches, and a run may change in place.
 _CACHES = ("_json", "_cookies")
+_COPIED = (dict, list, set, tuple, deque, BaseModel)
 
 
-@dataclasses.dataclass(frozen=True, slots=True)
+@dataclasses.dataclass(slots=True)
 class _Effects:
     """What dependencies and one run have done to the objects of a request."""
 
@@ -145,7 +146,7 @@ class _Writer(pickle.Pickler):
     shared: list[object]
 
     def reducer_override(self, value: Any) -> Any:
-        if value is _shared_object or isinstance(value, BaseModel | dict | list | set | tuple | deque) or dataclasses.is_dataclass(type(value)):
+        if value is _shared_object or isinstance(value, _COPIED) or dataclasses.is_dataclass(type(value)):
             return NotImplemented
         self.shared.append(value)
         return _shared_object, (len(self.shared) - 1,)

@@ -11,7 +11,7 @@ from dataclasses import KW_ONLY, dataclass, field
 from typing import Any
 
 from . import exact
-from .canonical import Document, canonical
+from .canonical import Document, canonical, canonical_of_texts
 from .data import plain
 from .events import Frame
 from .limits import DATA_DEPTH_MAX, depth_of, size_of
@@ -70,7 +70,7 @@ class AdapterRequest(Request):
     """Whether the body was sent as JSON. Any other body is compared by its bytes, also if they can be read as JSON."""
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True)
 class Content:
     """The fields that are recorded of a request, and the texts that its digests cover."""
 
@@ -88,7 +88,7 @@ class Content:
         return bool(answer["hash"] == self.hash and (secret_hash is None or secret_hash == _salted(key, self.whole)))
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True)
 class Record:
     """A request as it is put on record. A parameter `key` is that of the record's event, and salts the digests."""
 
@@ -124,7 +124,7 @@ class Record:
         return self.content.gives(answer, key) or self.sent.gives(answer, key)
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True)
 class PendingRecord:
     """A request whose digests are yet to be computed."""
 
@@ -153,7 +153,7 @@ def id_of(request: Request) -> str | None:
     return request.key if request.key is None or request.caller is None else _salted(request.caller, request.key)
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True)
 class _Body:
     """A body as canonical JSON, without and with its secrets."""
 
@@ -171,8 +171,8 @@ def _content_of(request: Request, secrets: SecretNames, is_json: bool | None) ->
     given = plain(request.parameters)
     parameters = _as_texts(secrets.removed_from(given))
     method, caller = request.method.upper(), None if request.caller is None else str(request.caller)
-    head = canonical([method, request.route, caller, parameters])[:-1]
-    whole_head = canonical([method, request.route, caller, _as_texts(given)])[:-1] if secrets.found else head
+    head = canonical_of_texts([method, request.route, caller, parameters])[:-1]
+    whole_head = canonical_of_texts([method, request.route, caller, _as_texts(given)])[:-1] if secrets.found else head
 
     is_bytes = isinstance(request.body, bytes | bytearray)
     sent = request.body.decode(errors="replace") if is_bytes else request.body
