@@ -2,9 +2,9 @@
 
 import contextlib
 import hashlib
-import io
 import os
 from collections.abc import Callable
+from tempfile import SpooledTemporaryFile
 from typing import Any, BinaryIO
 
 from starlette.concurrency import run_in_threadpool
@@ -44,7 +44,14 @@ class Form:
         """Gives each upload a new file. The uploads stay the same objects, since a dependency's result may hold them."""
         for upload, content in self._contents.items():
             self._files.callback(upload.file.close)
-            upload.file = io.BytesIO(content) if isinstance(content, bytes) else self._reopened(content)
+            upload.file = self._in_memory(content) if isinstance(content, bytes) else self._reopened(content)
+
+    def _in_memory(self, content: bytes) -> Any:
+        """Starlette would read any other kind of file in a thread."""
+        file = self._files.enter_context(SpooledTemporaryFile())
+        file.write(content)
+        file.seek(0)
+        return file
 
     def _reopened(self, file: BinaryIO) -> BinaryIO:
         reopened = self._files.enter_context(open(os.dup(file.fileno()), "rb"))

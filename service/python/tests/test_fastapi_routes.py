@@ -31,6 +31,7 @@ from dacapo import Declined, Refused, Service, Step
 from dacapo.fastapi import DecisionRoute, attach
 from dacapo.fastapi_server import Server
 
+DACAPO = os.environ.get("DACAPO", "dacapo")
 JSON = {"Content-Type": "application/json"}
 REPLAYED = "Idempotent-Replayed"
 
@@ -43,7 +44,7 @@ class Case(unittest.TestCase):
     @classmethod
     def setUpClass(cls) -> None:
         folder = cls.enterClassContext(tempfile.TemporaryDirectory())
-        command = [os.environ.get("DACAPO", "dacapo"), "serve", "--json", "--db", f"{folder}/bus.db", "--listen", "127.0.0.1:0"]
+        command = [DACAPO, "serve", "--json", "--db", f"{folder}/bus.db", "--listen", "127.0.0.1:0"]
         bus = cls.enterClassContext(subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL))
         cls.addClassCleanup(bus.kill)
         assert bus.stdout
@@ -67,7 +68,8 @@ class Case(unittest.TestCase):
         """Makes the first run lose against another writer."""
         self.runs += 1
         if not await step.state(self.name):
-            await asyncio.to_thread(httpx.post, f"{self.address}/v1/events", json={"events": [{"id": self.name, "source": "rival", "type": "Counted", "key": self.name}]})
+            event = {"id": self.name, "source": "rival", "type": "Counted", "key": self.name}
+            await asyncio.to_thread(httpx.post, f"{self.address}/v1/events", json={"events": [event]}, timeout=60)
 
     def add_order(self, *dependencies: Callable[..., Any]) -> None:
         @self.app.post("/orders", dependencies=[Depends(it) for it in dependencies])
@@ -334,6 +336,22 @@ class Repeats(Case):
         for place in ("scope", "state"):
             requests = ({"headers": {"Authorization": f"{place} {it}"}} for it in ("ann 1", "ann 2", "bob 1"))
             self.assertEqual(self.outcomes(client, *requests), [200, "repeat", 422])
+
+    def test_a_forgotten_request_of_a_user_gets_409(self) -> None:
+        self.service.personal("Signed", ["name"])
+
+        @self.app.post("/orders")
+        def sign(step: Step[int], name: Annotated[str, Body(embed=True)], response: Response) -> str:
+            step.emit("Signed", "user-7", {"name": name})
+            response.headers["Location"] = "/users/7"
+            return name
+
+        client, body = self.client(), {"name": "Erika Example"}
+        requests = [{"Idempotency-Key": "anonymous"}, {"Idempotency-Key": "known", "Authorization": "Bearer erika"}]
+        self.assertEqual([client.post("/orders", json=body, headers=it).status_code for it in requests], [200, 200])
+        httpx.post(f"{self.address}/v1/forgotten", json={"persons": ["user-7"]}, timeout=60).raise_for_status()
+        anonymous, known = (client.post("/orders", json=body, headers=it) for it in requests)
+        self.assertEqual((anonymous.json(), anonymous.headers.get("Location"), known.status_code), ({"forgotten": True}, None, 409))
 
     def test_a_session_that_is_signed_anew_is_the_same_user(self) -> None:
         def cookie(content: str, time: int, key: str = "test") -> dict[str, Any]:
