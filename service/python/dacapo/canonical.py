@@ -7,6 +7,7 @@ import json
 import math
 import re
 from collections.abc import Set
+from decimal import Decimal
 from itertools import chain, filterfalse
 from typing import Any
 
@@ -43,7 +44,7 @@ class Document:
 
     def __init__(self, text: str) -> None:
         self._mark, self._growth = _unused_surrogate(text), 0
-        self._value = json.loads(text, parse_float=self._marked_number)
+        self._value = json.loads(text, parse_float=self._number)
         self.canonical = self._written()
         if _DIGITS_OF_HUGE_NUMBER in self.canonical.encode().translate(_DIGITS_AS_ZEROS):
             json.loads(self.canonical, parse_int=_finite_float)
@@ -62,18 +63,20 @@ class Document:
     def _written(self) -> str:
         return _ENCODER.encode(self._value).replace(f'"{self._mark}', "").replace(f'{self._mark}"', "")
 
-    def _marked_number(self, text: str) -> str:
-        """The encoder cannot write a given text as a number. So it writes a string, whose quotation marks are then removed."""
-        if len(text) < 16 and "e" not in text and "E" not in text and not text.startswith(("0.0000", "-0.0")):
-            # A float keeps all these digits, and is written without an exponent.
-            return f"{self._mark}{text.rstrip('0').removesuffix('.')}{self._mark}"
+    def _number(self, text: str) -> int | float | str:
+        if len(text) < 16 and "e" not in text and "E" not in text:
+            # A float keeps all these digits.
+            return int(near) if (near := float(text)).is_integer() else near
         near = _finite_float(text)
-        number = near if repr(near) == text else exact.native_fraction(text)
-        spelled = str(int(near) if isinstance(number, float) and near.is_integer() else number)
-        self._growth += len(spelled) - len(text)
+        if repr(near) != text and isinstance(number := exact.native_fraction(text), Decimal):
+            # The encoder cannot write a `Decimal`. So it writes a marked string, whose quotation marks are then removed.
+            return f"{self._mark}{number}{self._mark}"
+        if not near.is_integer():
+            return near
+        self._growth += len(str(int(near))) - len(text)
         if self._growth > GROWTH_MAX:
             raise ValueError("the numbers have too many digits")
-        return f"{self._mark}{spelled}{self._mark}"
+        return int(near)
 
 
 def _finite_float(text: str) -> float:
