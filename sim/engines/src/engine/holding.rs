@@ -36,7 +36,7 @@ struct HoldingMachine {
 impl Machine for HoldingMachine {
     dacapo_service::forward_to! {
         machine: allow_early_deliveries, check_invariants, digest, failing_timers, has_personal_fields, header_names,
-        holds_unauthorized, incarnation, key_lifetime, logs_replaced, outsides, routes, timers, trace_request, undeclared
+        holds_unauthorized, incarnation, key_lifetime, logs_replaced, outsides, routes, timers, note_headers, undeclared
     }
 
     fn handle_input(&mut self, now: Now, input: Input) {

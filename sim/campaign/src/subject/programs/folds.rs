@@ -86,7 +86,7 @@ impl Machine for ReportingMachine {
         machine: allow_early_deliveries, catching_up, check_invariants, digest,
         failing_timers, failure, has_failing_read_model, has_personal_fields, has_read_models, header_names,
         holds_unauthorized, incarnation, keep_data_in, key_lifetime, known_types, logs_replaced, outsides, poll_timeout, record_times, routes, stale_read_model, timers,
-        record_forgettings, trace_request, undeclared
+        record_forgettings, note_headers, undeclared
     }
 
     fn handle_input(&mut self, now: Now, input: Input) {
