@@ -94,7 +94,7 @@ fn every_row_of_the_table_does_what_it_says() {
 }
 
 #[test]
-fn an_explicit_send_that_meets_newer_ground_reaches_the_receipt_listener_and_an_implicit_one_is_taken() {
+fn a_refused_send_is_made_again_whatever_its_receipt_listener_sends_and_an_implicit_one_is_taken() {
     with_ledger("lua-receipt", |_, bus, ledger| {
         assert_eq!(ledger.ask("POST", "/account/acc1/credit", r#"{"amount": 10}"#).0, 201);
         statement(&ledger, "acc1", 1);
@@ -106,12 +106,12 @@ fn an_explicit_send_that_meets_newer_ground_reaches_the_receipt_listener_and_an_
             (202, json!({"left": 6.0}))
         );
         let received = the_event(bus, "heard-d1");
-        assert_eq!(received["data"], json!({"status": "inconsistent", "type": "Debited", "key": "acc1", "amount": 4}));
+        assert_eq!(received["data"], json!({"status": "success", "type": "Debited", "key": "acc1", "amount": 4}));
         let types = |key: &str| bus.events(key).iter().map(|event| event["type"].clone()).collect::<Vec<_>>();
-        assert_eq!(types("acc1"), ["Credited", "Audited"], "what was refused is not in the log");
+        assert_eq!(types("acc1"), ["Credited", "Audited", "Debited"], "the response is true");
         assert_eq!(bus.ask("POST", "/v1/events", &foreign.replace("foreign-1", "foreign-2")).0, 200);
         assert_eq!(ledger.ask("POST", "/account/acc1/credit", r#"{"amount": 1.5}"#).0, 201);
-        assert_eq!(types("acc1"), ["Credited", "Audited", "Audited", "Credited"], "implicit is whatever has happened");
+        assert_eq!(types("acc1")[3..], ["Audited", "Credited"], "implicit is whatever has happened");
         // It has heard of the newer ground, on which it decides now.
         assert_eq!(ledger.ask("POST", "/account/acc1/debit", r#"{"id": "d2", "amount": 4}"#).0, 202);
         bus.until("acc1", |events| events.last().is_some_and(|event| event["type"] == "Debited"));

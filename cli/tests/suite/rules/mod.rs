@@ -91,15 +91,12 @@ fn each_kind_of_wrong_response_is_found() {
 }
 
 #[test]
-fn a_request_whose_events_were_replaced_is_judged_too() {
+fn a_response_meets_its_rule_although_a_receipt_listener_sends_something_else() {
     let replaces = "if status == 'inconsistent' then bus:send('Missed', 'misses', true, nil, {}) end";
-    // A listener that sends nothing replaces nothing, so its route runs again.
-    for (body, exit, said) in [(replaces, 1, "/take gets 200 {}; it must "), ("", 0, "passed")] {
-        let listens = format!("{STOCK}bus:add_receipt_listener('Taken', function(status) {body} end)");
-        let project = project(&listens, INVARIANTS);
-        fs::write(project.join("workload.lua"), replaced(ACTIONS, ["shelf = 2", "shelf = { 1 }"])).expect("is written");
-        campaign(project.path(), "--seeds 10 --no-shrink", exit, &[said]);
-    }
+    let listens = format!("{STOCK}bus:add_receipt_listener('Taken', function(status) {replaces} end)");
+    let project = project(&listens, INVARIANTS);
+    fs::write(project.join("workload.lua"), replaced(ACTIONS, ["shelf = 2", "shelf = { 1 }"])).expect("is written");
+    campaign(project.path(), "--seeds 10 --no-shrink", 0, &["passed"]);
 }
 
 #[test]
