@@ -16,22 +16,24 @@ type Copies = Map<object, object>;
 const prototypesThatHide = new WeakMap<object, boolean>();
 /** Objects that are known to be deeply frozen, so that a large one is walked only once. */
 const immutables = new WeakSet<object>();
+/** By the prototype of their class. */
+const staticInstances = new WeakMap<object, Set<unknown>>();
 
 /**
  * A deep copy that keeps classes, and parts that are referred to twice. Parts that cannot change are shared.
  * Throws if the value hides some of its contents.
  */
 export function copyOf<T>(value: T, copies?: Copies): T {
-  if (typeof value === "function") throw new TypeError("a function may hide a state");
+  if (typeof value === "function" && !copies?.has(value)) throw new TypeError("a function may hide a state");
   if (typeof value !== "object" || value === null || isImmutable(value)) return value;
   copies ??= new Map();
   return (copies.get(value) ?? copyOfPlain(value, copies) ?? copyOfAny(value, copies)) as T;
 }
 
-/** A copy, or the value itself if it cannot be copied. */
-export function copyIfPossible<T>(value: T): T {
+/** A copy, or the value itself if it cannot be copied. `copies` may say what stands for some of its parts. */
+export function copyIfPossible<T>(value: T, copies?: Copies): T {
   try {
-    return copyOf(value);
+    return copyOf(value, copies);
   } catch {
     return value;
   }
@@ -104,14 +106,26 @@ function copyField(value: object, name: PropertyKey, copy: object, copies: Copie
 /** Whether nothing can change the value, nor anything that it refers to. */
 function isImmutable(value: unknown, ancestors?: object[]): boolean {
   if (typeof value !== "object" || value === null) return typeof value !== "function";
-  if (Object.isExtensible(value)) return value instanceof Decimal || isTemporal(value);
-  if (immutables.has(value)) return true;
+  if (Object.isExtensible(value)) return value instanceof Decimal || isTemporal(value) || isEnumMember(value);
+  if (immutables.has(value) || isEnumMember(value)) return true;
   // An object that refers to itself is copied.
   if (ancestors?.includes(value) || !Object.isFrozen(value) || hidesContents(value)) return false;
   const path = [...(ancestors ?? []), value];
   if (!partsOfFrozen(value)?.every((part) => isImmutable(part, path))) return false;
   immutables.add(value);
   return true;
+}
+
+/** Whether its class has it and others as static members, as in `static OPEN = new Status("open")`. Programs compare those by identity. */
+function isEnumMember(value: object): boolean {
+  const prototype = Object.getPrototypeOf(value) as object | null;
+  if (prototype === null || prototype === Object.prototype || prototype === Array.prototype) return false;
+  let members = staticInstances.get(prototype);
+  if (!members) {
+    const statics = Object.values(Object.getOwnPropertyDescriptors(prototype.constructor ?? {})).map((field) => field.value as object);
+    staticInstances.set(prototype, (members = new Set(statics.filter((it) => Object.prototype.isPrototypeOf.call(prototype, it)))));
+  }
+  return members.size > 1 && members.has(value);
 }
 
 /** What a frozen object refers to. Nothing if it can still change. */

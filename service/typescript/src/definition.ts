@@ -4,6 +4,7 @@ import { copyIfPossible } from "./copies.js";
 import { BusError, Unreadable, type Warn, described } from "./errors.js";
 import type { Event } from "./events.js";
 import { asData } from "./exact.js";
+import { InitialStates } from "./initial-states.js";
 import type { Outside } from "./outside.js";
 import type { ReadModelOptions } from "./read-models.js";
 import type { OpenStep } from "./step.js";
@@ -41,12 +42,15 @@ export class Definition<State> {
   readonly retired: string[] = [];
   /** A courier's handler is the client's own, so it is neither watched for pending work nor run twice. */
   isOfApplication = true;
+  private readonly initialStates: InitialStates<State>;
 
-  constructor(readonly name: string, private readonly makeInitial: () => State, readonly warn: Warn) {}
+  constructor(readonly name: string, initial: () => State, readonly warn: Warn) {
+    this.initialStates = new InitialStates(initial, warn);
+  }
 
-  /** The state of a key without events. It is a copy, since the application may return one object for all keys. */
+  /** The state of a key without events. */
   initial(): State {
-    return copyIfPossible(this.makeInitial());
+    return this.initialStates.next();
   }
 
   /** A copy of an event in today's form. A handler may change it, and a fold may keep it in a state that the next fold changes. */

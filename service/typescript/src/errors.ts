@@ -43,20 +43,14 @@ export class Declined extends Error {
   override readonly name: string = "Declined";
   readonly data: unknown;
   readonly status: number;
+  /** With this and `expose`, the error handlers of web frameworks take it for a refusal that the client may read. Some assign both. */
+  readonly statusCode: number;
+  readonly expose: boolean = true;
 
   constructor(message: string, { data, status = 409 }: { data?: unknown; status?: number } = {}) {
     super(message);
     if (!Number.isInteger(status) || status < 400 || status > 499) throw new RangeError(`${status} is no status of a refusal; choose one from 400 to 499`);
-    [this.data, this.status] = [data, status];
-  }
-
-  /** With this and `expose`, the error handlers of web frameworks take it for a refusal that the client may read. */
-  get statusCode(): number {
-    return this.status;
-  }
-
-  get expose(): boolean {
-    return true;
+    [this.data, this.status, this.statusCode] = [data, status, status];
   }
 }
 

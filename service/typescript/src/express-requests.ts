@@ -4,7 +4,7 @@ import { Readable } from "node:stream";
 
 import type { Request, Response } from "express";
 
-import { copyOf } from "./copies.js";
+import { copyIfPossible } from "./copies.js";
 import { Declined } from "./errors.js";
 import { HELD_BYTES_MAX } from "./sent-bodies.js";
 
@@ -49,19 +49,11 @@ function renewed(value: unknown, copies = new Map<object, unknown>()): unknown {
     for (let n = 0; n < items.length; n++) items[n] = renewed(items[n], copies);
     return items;
   }
-  if (prototype !== null && prototype !== Object.prototype) return copyOrSame(value);
+  if (prototype !== null && prototype !== Object.prototype) return copyIfPossible(value);
   const fields = (prototype ? { ...value } : Object.assign(Object.create(null), value)) as Record<string, unknown>;
   copies.set(value, fields);
   for (const name of Object.keys(fields)) fields[name] = renewed(fields[name], copies);
   return fields;
-}
-
-function copyOrSame(value: object): object {
-  try {
-    return copyOf(value);
-  } catch {
-    return value;
-  }
 }
 
 function boundMember(stream: Readable, name: string | symbol): unknown {

@@ -7,6 +7,7 @@ import { withCallKeys } from "./call-keys.js";
 import { CLIENT } from "./bus.js";
 import { type Requested, answered } from "./calls.js";
 import { checkpointOf, markIn } from "./changes.js";
+import { copyIfPossible } from "./copies.js";
 import type { Decision, Definition } from "./definition.js";
 import { Inconsistent, Refused } from "./errors.js";
 import { type AnyEvents, type Event, type EventOf, type NewEvent, type NewEventOf, listed, withNumbers } from "./events.js";
@@ -145,7 +146,7 @@ export class Fixture<State, Events = AnyEvents, Result = Event> {
     const [{ name, folds }, known] = [this.definition, (key: string, until?: number) => Promise.resolve(this.folded(key, until))];
     const step = new OpenStep(this.definition, new AbortController().signal, {
       one: known,
-      together: (keys) => Promise.all(keys.map((key) => known(key))),
+      together: (keys) => Promise.all(keys.map(async (key) => copyIfPossible(await known(key)))),
       atEvent: cause && (() => known(cause.key, cause.position)),
     });
     await step.take(decision, undefined, cause);

@@ -124,6 +124,7 @@ await World.during(async (world) => {
     await service.decide((step) => step.emit("Settled", "settled", null), { id: "with events" });
     await service.decide(() => 7, { id: "with a result", keep: true });
     assert.deepEqual([kindOf(await post("/plain", "with events")), kindOf(await post("/plain", "with a result"))], [422, 422]);
+    assert.match((await post("/plain", "with events")).text, /may have taken effect, so check its outcome/);
   });
 
   await test("a forgotten record gets 409 if it had a user, and else its status without its headers", async () => {
