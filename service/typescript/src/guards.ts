@@ -51,6 +51,7 @@ export class Reach {
   /** Runs a read as the client's work. So the hooks that watch the step's own work spend no time on it. */
   apart<T>(read: () => Promise<T>): Promise<T> {
     const reading = outsideOfStep(read);
+    this.work?.noteRead(reading);
     this.replay?.noteRead(reading);
     return reading;
   }

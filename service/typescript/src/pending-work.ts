@@ -8,6 +8,9 @@
  * - a timer or an immediate that keeps the process alive.
  *
  * What Node and libraries begin for themselves does not count, since pools and sockets outlive a step. Neither does the loser of a race.
+ *
+ * Some work is often meant to outlive a step: a call of `node:fs` with a callback, and a callback of a library that has work of its own
+ * running. The step waits as long for that, but then it commits.
  */
 
 import { createHook } from "node:async_hooks";
@@ -59,6 +62,7 @@ const tasks = new WeakMap<object, Task>();
 const raced = new WeakSet<object>();
 // The hooks slow every promise of the process down a little, so they are on only while a step runs.
 const timerHook = createHook({ init: onResource, trackPromises: false });
+const callbackHook = createHook({ after: (id) => runningStep()?.work?.noteCallback(id), trackPromises: false });
 let stopPromiseHook: (() => void) | undefined;
 let watchedRuns = 0;
 let isInHook = false;
@@ -74,6 +78,12 @@ export class PendingWork {
   private readonly errors = new Map<Task, unknown>();
   /** The promises that libraries have constructed when the application called them. */
   private readonly handedOut: Task[] = [];
+  /** The async functions that libraries have called when the application called them, as `pMap` does. Their promises may be handed out. */
+  private readonly perhapsHandedOut: Task[] = [];
+  /** The application's requests to `node:fs` that have not called back, by their async ids. */
+  private readonly requests = new Map<number, Task>();
+  private isOwnPromiseNext = false;
+  private latestRead?: object;
   private latestConstructed?: Task;
   /** The latest promise, if `Promise.withResolvers` has made it. A timer that is set next is taken to settle it. */
   private latestDeferred?: Task;
@@ -81,8 +91,9 @@ export class PendingWork {
 
   constructor(private readonly service: string, private readonly warn: Warn) {}
 
-  watch(): void {
-    this.isWatching = true;
+  /** If the step's function `isAsync`, the first promise is its own, which the step awaits. */
+  watch(isAsync: boolean): void {
+    [this.isWatching, this.isOwnPromiseNext] = [true, isAsync];
     if (watchedRuns++ > 0) return;
     stopPromiseHook = promiseHooks.onInit(onPromise) as () => void;
     timerHook.enable();
@@ -92,7 +103,7 @@ export class PendingWork {
   async finished(readsSettled: () => Promise<void>): Promise<void> {
     this.hasReturned = true;
     await readsSettled();
-    if (this.needsTurn || this.pending.size > 0 || this.errors.size > 0) {
+    if (this.needsTurn || this.pending.size > 0 || this.errors.size > 0 || this.perhapsHandedOut.some(isUnawaited)) {
       await new Promise((resolve) => setImmediate(resolve));
       await this.waitBriefly(readsSettled);
     }
@@ -103,13 +114,22 @@ export class PendingWork {
     if (this.isWatching && --watchedRuns === 0) {
       stopPromiseHook?.();
       timerHook.disable();
+      callbackHook.disable();
     }
     this.isWatching = false;
     this.pending.clear();
+    this.requests.clear();
+  }
+
+  noteRead(promise: object): void {
+    this.latestRead = promise;
   }
 
   notePromise(promise: Promise<unknown>, parent: object | undefined): void {
     if (!this.isWatching) return;
+    // A stack costs more than all else here, and the usual step needs none: it is an async function that awaits its reads.
+    if (this.isOwnPromiseNext) return void (this.isOwnPromiseNext = false);
+    if (parent && parent === this.latestRead && !this.latestConstructed) return this.follow(promise, { parent, takers: 0 });
     const sites = callSites(onPromise, PROMISE_FRAMES);
     const depth = sites.findIndex((site) => authorOf(site) !== "engine");
     // The built-in function that the code has called, if any.
@@ -135,6 +155,22 @@ export class PendingWork {
 
   noteTick(): void {
     this.needsTurn = true;
+  }
+
+  /** A function such as `readFile` makes each further request in the callback of the one before. */
+  noteRequest(id: number, trigger: number): void {
+    if (!this.isWatching) return;
+    const sites = callSites(onResource, TIMER_FRAMES);
+    const caller = sites.find((site) => authorOf(site) !== "node");
+    const task = authorOf(caller) === "application" ? { owner: this.ownerOf(sites), takers: 0 } : this.requests.get(trigger);
+    if (!task) return;
+    this.requests.set(id, task);
+    this.needsTurn = true;
+    callbackHook.enable();
+  }
+
+  noteCallback(id: number): void {
+    this.requests.delete(id);
   }
 
   noteTimer(timer: Timer): void {
@@ -165,17 +201,28 @@ export class PendingWork {
       // A library awaits its callbacks. But nobody awaits the library, as in `forEach((item) => limit(async …))`.
       const isLibraryUnawaited = this.handedOut.some(({ takers }) => takers === 0);
       const task = [...this.pending].find((it) => isUnawaited(it) || (it.isCallback && isLibraryUnawaited));
-      if (!task) return;
-      if (waitedMs >= WAIT_MAX_MS) throw this.stillPending(task);
+      if (task && waitedMs >= WAIT_MAX_MS) throw this.stillPending(task);
+      if (!task && (waitedMs >= WAIT_MAX_MS || !this.hasDoubtfulWork())) return;
       const pauseMs = Math.min(waitedMs + 1, PAUSE_MAX_MS);
       await new Promise((resolve) => setTimeout(resolve, pauseMs));
       waitedMs += pauseMs;
     }
   }
 
+  /** Whether work is pending that may emit, but may as well be meant to outlive the step. */
+  private hasDoubtfulWork(): boolean {
+    if (this.perhapsHandedOut.some(isUnawaited) && [...this.pending].some(({ isCallback }) => isCallback)) return true;
+    return [...this.requests.values()].some(isUnawaited);
+  }
+
   /** The call of an async function, which is the application's own, or a library's that the application has called. */
   private noteCall(promise: Promise<unknown>, sites: NodeJS.CallSite[]): void {
     const site = authorOf(sites[0]) === "library" ? sites[1] : sites[0];
+    if (authorOf(site) === "library" && authorOf(sites[2]) === "application" && !sites[2]?.isAsync()) {
+      const task = { takers: 0 };
+      tasks.set(promise, task);
+      this.perhapsHandedOut.push(task);
+    }
     if (authorOf(site) !== "application") return;
     const isCallback = sites.slice(1).some((caller) => !caller.isAsync() && authorOf(caller) === "library");
     this.follow(promise, { site, owner: this.ownerOf(sites), isCallback, takers: 0 });
@@ -210,8 +257,11 @@ export class PendingWork {
   }
 
   private stillPending({ site, timer }: Task): Error {
-    const place = site && placeOf(site);
-    const what = `a step of ${this.service} commits nothing, since work at ${place?.path}:${place?.line} may still emit`;
+    // The `then` of a read has no site, but its callback may have one.
+    const known = site ?? [...this.pending].find((it) => it.site)?.site;
+    const place = known && placeOf(known);
+    const where = place ? `at ${place.path}:${place.line}` : "in the `then` of a read";
+    const what = `a step of ${this.service} commits nothing, since work ${where} may still emit`;
     const why = `nobody awaits it, and it is pending ${WAIT_MAX_MS} ms after the step's function has returned`;
     const remedy = timer ? "clear the timer, use `step.schedule` for a later event" : "await it, as in `for … of` or `Promise.all`";
     return new Error(`${what}: ${why}; ${remedy}, or begin it by \`step.background\` if it emits nothing`);
@@ -231,9 +281,10 @@ function onPromise(promise: Promise<unknown>, parent: Promise<unknown> | undefin
   }
 }
 
-function onResource(_id: number, type: string, _trigger: number, resource: object): void {
+function onResource(id: number, type: string, trigger: number, resource: object): void {
   const step = runningStep();
   if (type === "TickObject" || type === "Microtask") step?.work?.noteTick();
+  if (type === "FSREQCALLBACK") step?.work?.noteRequest(id, trigger);
   if (type !== "Timeout" && type !== "Immediate") return;
   step?.work?.noteTimer(resource as Timer);
   step?.replay?.noteOwnWork();

@@ -17,12 +17,14 @@ const FRAME = /^\s+at (?:async )?(?:.*? \()?((?:file:\/\/)?\/.*):(\d+):(\d+)\)?$
 const CALLERS_MAX = 64;
 // A bundler names each library in a comment, or else writes very long lines.
 const BUNDLE = /^\s*\/[/*].*node_modules\/\S+\.[cm]?js|^.{2000}/m;
+const BUNDLED_FILE = /^\/\/ .+\.[cm]?[jt]sx?$/;
 
 const maps = new Map<string, { map: SourceMap; folder: string } | undefined>();
 const bundles = new Map<string, boolean>();
 /** By the file and the position in it. */
 const authors = new Map<string, Map<number, Author>>();
-let clientFolder: string | undefined;
+let placeOfThisFile: Place | undefined;
+let bundledFiles: Place[] | undefined;
 
 /** The innermost come first. */
 export function placesOf(error: unknown, most: number): Place[] {
@@ -58,12 +60,13 @@ export function callSites(below: (...args: never[]) => unknown, most: number): N
     Error.prepareStackTrace = asCallSites;
     Error.captureStackTrace(holder, below);
     const { stack } = holder;
-    Error.stackTraceLimit = limit;
-    Error.prepareStackTrace = prepare as typeof asCallSites;
     return Array.isArray(stack) ? (stack as NodeJS.CallSite[]) : [];
   } catch {
-    // `Error` may be frozen.
+    // `Error` may be frozen, or the stack may be full.
     return [];
+  } finally {
+    Reflect.set(Error, "stackTraceLimit", limit);
+    Reflect.set(Error, "prepareStackTrace", prepare);
   }
 }
 
@@ -89,9 +92,29 @@ function asCallSites(_: Error, sites: NodeJS.CallSite[]): unknown {
 }
 
 function authorAt(place: Place): Author {
-  if (isOfClient(place)) return "client";
-  // Without a source map, the application's lines in a bundle cannot be told from those of its libraries.
+  if (isOfClient(place)) return authorInOwnBundle(place) ?? "client";
+  // Without a source map, the application's lines in another bundle cannot be told from those of its libraries.
   return isInstalled(place.path) || isBundle(place.path) ? "library" : "application";
+}
+
+/** esbuild names each file of a bundle in a comment, unless it minifies. The comments are trusted only if they name this very file. */
+function authorInOwnBundle({ path, line }: Place): Author | undefined {
+  const own = ownPlace();
+  if (path !== own.path) return undefined;
+  bundledFiles ??= filesOfBundle(path);
+  const fileAt = (wanted: number) => bundledFiles?.filter((it) => it.line < wanted).at(-1)?.path;
+  const [file, ownFile] = [fileAt(line), fileAt(own.line)];
+  if (!file || !ownFile || !/\/stacks\.[jt]s$/.test(ownFile) || dirname(file) === dirname(ownFile)) return undefined;
+  return isInstalled(`/${file}`) ? "library" : "application";
+}
+
+/** The path of each file, and the line of the bundle at which it begins. */
+function filesOfBundle(bundle: string): Place[] {
+  try {
+    return readFileSync(bundle, "utf8").split("\n").flatMap((text, n) => (BUNDLED_FILE.test(text) ? [{ path: text.slice("// ".length), line: n + 1 }] : []));
+  } catch {
+    return [];
+  }
 }
 
 function isBundle(path: string): boolean {
@@ -104,8 +127,11 @@ function isBundle(path: string): boolean {
 }
 
 function isOfClient(place: Place): boolean {
-  clientFolder ??= dirname(framesOf(new Error()).next().value?.path ?? "");
-  return dirname(place.path) === clientFolder;
+  return dirname(place.path) === dirname(ownPlace().path);
+}
+
+function ownPlace(): Place {
+  return (placeOfThisFile ??= framesOf(new Error()).next().value ?? { path: "", line: 0 });
 }
 
 function* framesOf(error: unknown): Generator<Place, undefined> {

@@ -1,8 +1,9 @@
 /** What a decision reads and produces. */
 
-import { isDeepStrictEqual } from "node:util";
+import { isDeepStrictEqual, types as is } from "node:util";
 
 import { type Call, requested } from "./calls.js";
+import { copyIfPossible } from "./copies.js";
 import type { Decision, Definition, Handler } from "./definition.js";
 import { BusError } from "./errors.js";
 import { type AnyEvents, type Event, type NewEvent, listed } from "./events.js";
@@ -95,6 +96,7 @@ export class OpenStep<State> implements HandlerStep<State>, SchedulingStep<State
   private report?: StepReport;
   private secondRuns?: SecondRuns;
   private handledKey?: string;
+  private isAsync = false;
 
   constructor(
     private readonly definition: Definition<State>,
@@ -182,6 +184,7 @@ export class OpenStep<State> implements HandlerStep<State>, SchedulingStep<State
   async take(decision: Decision<State>, handler?: object, event?: Event): Promise<this> {
     const { reads } = this.source;
     this.handledKey = event?.key;
+    this.isAsync = is.isAsyncFunction(handler ?? decision);
     if (IS_REPORTING) this.report = new StepReport(this.definition.name, handler ?? decision, event);
     if (this.report && reads && this.definition.isOfApplication && isRunTwice(event)) {
       this.secondRuns = new SecondRuns(this.reach, reads.states, this.report);
@@ -220,7 +223,7 @@ export class OpenStep<State> implements HandlerStep<State>, SchedulingStep<State
   private async run(decision: Decision<State>): Promise<void> {
     const { name, warn, isOfApplication } = this.definition;
     const work = (this.reach.work = new PendingWork(name, warn));
-    if (isOfApplication) work.watch();
+    if (isOfApplication) work.watch(this.isAsync);
     try {
       const call = () => this.reach.watch(() => decision(this));
       this.result = await (this.reach.replay ? this.reach.replay.begin(call) : call());
@@ -246,7 +249,8 @@ export class OpenStep<State> implements HandlerStep<State>, SchedulingStep<State
 
   private async copied(key: string, cached: Promise<Known<State>>): Promise<Known<State>> {
     const states = this.source.reads?.states;
-    return states ? states.copied(key, await cached, this.signal) : cached;
+    // A fixture gives copies too, so that a test notices a comparison by identity.
+    return states ? states.copied(key, await cached, this.signal) : copyIfPossible(await cached);
   }
 
   private guarded(key: string, { state, version }: Known<State>, reportRead?: (version: number) => void): State {

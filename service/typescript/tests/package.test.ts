@@ -85,6 +85,19 @@ try {
     });
   }
 
+  await test("a step in a bundle without a source map waits for its own work, and not for that of a library", () => {
+    written("node_modules/pool.js", "async function maintain() { await new Promise(() => {}); }", "export function query() { maintain(); }");
+    const late = `
+      import { setTimeout as sleep } from "node:timers/promises";
+      import { query } from "pool";
+      const fixture = new Fixture(new Service("shop", () => 0));
+      const events = await fixture.decide((step) => [query(), sleep(5).then(() => step.emit("Reserved", "tea", null))]);
+      console.log(events.length);`;
+    const bundle = join(elsewhere, "late.mjs");
+    run(join(TOOLS, "esbuild"), written("late.js", IMPORTS, late), "--bundle", "--platform=node", "--format=esm", `--outfile=${bundle}`);
+    assert.equal(run("node", bundle).trim(), "1");
+  });
+
   await test("its types are found from CommonJS and from a module", () => {
     const typed = `
       export async function counts(service: Service<number, { Taken: { count: number }; Confirmed: null }>): Promise<number[]> {

@@ -4,7 +4,7 @@
 
 import assert from "node:assert/strict";
 import { once } from "node:events";
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { mkdirSync, mkdtempSync, readFile, rmSync, writeFileSync } from "node:fs";
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import { tmpdir } from "node:os";
@@ -15,7 +15,7 @@ import { pathToFileURL } from "node:url";
 import { requested } from "../src/calls.js";
 import { copyOf } from "../src/copies.js";
 import { stringify } from "../src/exact.js";
-import { Decimal, Fixture, type SchedulingStep, Service } from "../src/index.js";
+import { Decimal, Declined, Fixture, type SchedulingStep, Service } from "../src/index.js";
 import { Latch } from "../src/waiting.js";
 
 type Decision = (step: SchedulingStep<number>) => unknown;
@@ -43,10 +43,47 @@ async function reserve(step: SchedulingStep<number>, ready: unknown = sleep(5)):
 }
 
 await test("an initial state that all keys share is never changed", () => {
-  const EMPTY = { items: [] as unknown[] };
-  const fixture = new Fixture(new Service("shop", () => EMPTY).fold("Added", (cart, { data }) => (cart.items.push(data), cart)));
+  const [EMPTY, warnings] = [{ items: [] as unknown[] }, [] as string[]];
+  const service = new Service("shop", () => EMPTY, { warn: (text) => warnings.push(text) });
+  const fixture = new Fixture(service.fold("Added", (cart, { data }) => (cart.items.push(data), cart)));
   fixture.given({ type: "Added", key: "ann", data: "tea" });
   assert.deepEqual([...fixture.states(["ann", "bob", "ann"]), EMPTY], [{ items: ["tea"] }, { items: [] }, { items: ["tea"] }, { items: [] }]);
+  assert.deepEqual(warnings.map((text) => text.includes("each key gets a copy")), [true]);
+});
+
+await test("an initial state is copied around a part that cannot be copied", () => {
+  const EMPTY = { items: [] as unknown[], price: () => 7, seen: new WeakSet() };
+  const fixture = new Fixture(new Service("shop", () => EMPTY).fold("Added", (cart, { data }) => (cart.items.push(data), cart)));
+  fixture.given({ type: "Added", key: "ann", data: "tea" });
+  assert.deepEqual(fixture.states(["ann", "bob"]).map(({ items }) => items), [["tea"], []]);
+});
+
+await test("a fold finds the constants of an initial state, and must not change them", () => {
+  const [OPEN, PAID] = [{ name: "open" }, { name: "paid" }];
+  const service = new Service("shop", () => ({ status: OPEN })).fold("Paid", (order) => (order.status === OPEN ? { status: PAID } : order));
+  const fixture = new Fixture(service.fold("Renamed", (order) => ((order.status.name = "new"), order)));
+  fixture.given({ type: "Paid", key: "ann" }, { type: "Renamed", key: "bob" });
+  assert.equal(fixture.state("ann").status, PAID);
+  assert.throws(() => fixture.states(["bob", "eve"]), /was changed.*make it anew for each key/);
+});
+
+await test("a step in a fixture gets copies, in which frozen constants and the members of an enumeration are the same objects", async () => {
+  class Status {
+    static readonly OPEN = new Status("open");
+    static readonly PAID = new Status("paid");
+    constructor(readonly name: string) {}
+  }
+  const constants = [Status.OPEN, Object.freeze({ name: "open" }), { name: "open" }];
+  const fixture = new Fixture(new Service<object[]>("shop", () => []).fold("Opened", () => constants));
+  fixture.given({ type: "Opened", key: "ann" });
+  await fixture.decide(async (step) => {
+    const states = [await step.state("ann"), ...(await step.states(["ann"]))];
+    for (const state of states) assert.deepEqual(state.map((part, n) => part === constants[n]), [true, true, false]);
+  });
+});
+
+await test("an error handler may assign the status of a refusal", () => {
+  assert.equal(Object.assign(new Declined("sold out"), { statusCode: 410, expose: false }).statusCode, 410);
 });
 
 await test("a handler changes neither its event nor the defaults of a form", async () => {
@@ -78,8 +115,10 @@ await test("a copy keeps unusual members", () => {
 await test("a step waits for work that nobody awaits", async () => {
   const QUEUE = `
     export async function run(work) { await work(); }
-    export function enqueue(work) { return new Promise((resolve) => queueMicrotask(() => resolve(work()))); }`;
-  const { run, enqueue } = await load<Record<"run" | "enqueue", (work: () => unknown) => Promise<void>>>("node_modules/queue.mjs", QUEUE);
+    export function enqueue(work) { return new Promise((resolve) => queueMicrotask(() => resolve(work()))); }
+    async function runLater(work) { for (let n = 0; n < 99; n++) await null; await work(); }
+    export function map(work) { return runLater(work); }`;
+  const { run, enqueue, map } = await load<Record<"run" | "enqueue" | "map", (work: () => unknown) => Promise<void>>>("node_modules/queue.mjs", QUEUE);
   const emit = (step: SchedulingStep<number>) => () => step.emit("Reserved", "tea", null);
   // oxlint-disable-next-line no-thenable -- The queries of many libraries are such objects.
   const query = { then: (resolve: () => void) => void sleep(5).then(resolve) };
@@ -92,6 +131,10 @@ await test("a step waits for work that nobody awaits", async () => {
     (step) => void run(() => reserve(step)),
     (step) => void enqueue(async () => reserve(step)),
     (step) => void enqueue(() => reserve(step)),
+    (step) => void map(() => reserve(step)),
+    (step) => readFile(`${folder}/node_modules/queue.mjs`, () => readFile(folder, emit(step))),
+    (step) => void step.state("rum").then(() => sleep(5)).then(emit(step)),
+    async (step) => void reserve(step),
     (step) => void setTimeout(emit(step), 5),
     (step) => void setTimeout(() => void reserve(step, sleep(5).then(() => step.state("rum"))), 5),
     (step) => void setImmediate(emit(step)),
@@ -131,11 +174,12 @@ await test("work that stays pending fails its step, and nothing is committed", a
 });
 
 await test("the loser of a race fails no step, and its late emit is only logged", async () => {
-  const races: ((loser: () => Promise<void>) => Promise<unknown>)[] = [
+  const races: ((loser: () => Promise<void>, step: SchedulingStep<number>) => Promise<unknown>)[] = [
     (loser) => Promise.race([loser(), sleep(1)]),
     (loser) => Promise.any([loser().then(() => {}), sleep(1)]),
     (loser) => Promise.all([loser(), Promise.reject(new Error("first"))]).catch(() => {}),
     (loser) => new Promise((resolve, reject) => [setTimeout(resolve, 1), loser().then(resolve, reject)]),
+    (loser, step) => new Promise((resolve) => [setTimeout(resolve, 1), step.state("rum").then(async () => resolve(await loser()))]),
     (loser) => {
       const losing = loser();
       losing.catch(() => {});
@@ -144,7 +188,7 @@ await test("the loser of a race fails no step, and its late emit is only logged"
   ];
   for (const race of races) {
     const [{ keysOf, warnings }, committed] = [shop(), new Latch()];
-    assert.deepEqual(await keysOf((step) => race(() => reserve(step, committed.opened)).then(() => step.emit("TimedOut", "order", null))), ["order"]);
+    assert.deepEqual(await keysOf((step) => race(() => reserve(step, committed.opened), step).then(() => step.emit("TimedOut", "order", null))), ["order"]);
     committed.open();
     await sleep(0);
     assert.deepEqual(warnings.map((text) => text.split(",")[0]), ["Reserved of tea is not published"]);
