@@ -36,6 +36,7 @@ const FIELDS: &str = "hash,secret_hash,body,request.parameters,request.body,requ
 pub(super) const DIGESTS: [&str; 4] = ["hash", "secret_hash", "sent_hash", USER_HASH];
 
 const USER_HASH: &str = "user_hash";
+const ENCODING: &str = "body_encoding";
 
 /// The paths of the fields that an annex holds.
 pub(super) fn paths<'a>() -> impl Iterator<Item = &'a str> {
@@ -172,7 +173,8 @@ fn masked_data(record: &Event) -> Option<(Value, Vec<String>)> {
             *digest = secrets::PLACEHOLDER.into();
         }
     }
-    if let Some(body) = data["body"].as_str().and_then(|body| mask.body(body)) {
+    let is_text = data[ENCODING] == "text";
+    if let Some(body) = data["body"].as_str().and_then(|body| masked_response(&mut mask, body, is_text)) {
         data["body"] = body.into();
     }
     if let Some(headers) = data.get_mut("headers") {
@@ -278,12 +280,13 @@ impl Contents {
         let request = outer.iter().filter(|(name, _)| name == "request");
         let inner: Vec<_> = request.flat_map(|(_, request)| fields::members(request.get())).collect();
         let (mut ranges, mut has_secret) = (Vec::new(), false);
+        let is_text = outer.iter().any(|(name, value)| name == ENCODING && value.get() == "\"text\"");
         for (name, value) in outer.iter().map(|(name, value)| (name.as_str(), value.get())) {
             if (matches!(name, "body" | "headers") || DIGESTS.contains(&name)) && value != "null" {
                 ranges.push(fields::range_of(text, value));
             }
             has_secret |= match name {
-                "body" => is_response_with_secret(value),
+                "body" => is_response_with_secret(value, is_text),
                 "headers" => has_secret_header(value),
                 name => name == "secret_hash",
             };
@@ -311,9 +314,17 @@ impl Contents {
     }
 }
 
-fn is_response_with_secret(member: &str) -> bool {
-    let text = serde_json::from_str::<String>(member);
-    Mask::for_output(&[]).body(text.as_deref().unwrap_or(member)).is_some()
+fn is_response_with_secret(member: &str, is_text: bool) -> bool {
+    let body = serde_json::from_str::<String>(member);
+    masked_response(&mut Mask::for_output(&[]), body.as_deref().unwrap_or(member), is_text).is_some()
+}
+
+/// The `body` of a record without its secrets. `None` if it has none. If the response `is_text`, the body is a JSON string of it.
+fn masked_response(mask: &mut Mask<'_>, body: &str, is_text: bool) -> Option<String> {
+    match is_text.then(|| serde_json::from_str::<String>(body)) {
+        Some(Ok(text)) => Some(Value::from(mask.body(&text)?).to_string()),
+        _ => mask.body(body),
+    }
 }
 
 fn has_secret_header(member: &str) -> bool {
@@ -458,6 +469,12 @@ mod tests {
             let shown: Value = masked(&event).unwrap().data.to().unwrap();
             assert_eq!(shown["headers"], json!([["vary", "cookie"], [header[0], "(secret)"]]));
         }
+    }
+
+    #[test]
+    fn a_token_in_a_response_of_plain_text_is_a_secret() {
+        let event = with_annex(&record_with(&json!({"body": "\"access_token=s3same\"", "body_encoding": "text"})));
+        assert_eq!(masked(&event).unwrap().data.to::<Value>().unwrap()["body"], "\"(secret)\"");
     }
 
     #[test]

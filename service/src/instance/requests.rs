@@ -127,6 +127,7 @@ pub(super) struct Requests {
     /// The id and the headers of the request that comes next.
     pub(super) next_headers: Option<(u64, RequestHeaders)>,
     has_warned_of_replacement: bool,
+    has_warned_of_bus: bool,
 }
 
 impl Requests {
@@ -239,6 +240,7 @@ impl AnyInstance {
         let (awaited_heads, needed_keys) = (Vec::new(), BTreeSet::new());
         let own_headers = self.requests.next_headers.take_if(|(next_id, _)| *next_id == id);
         let headers = own_headers.map_or_default(|(_, headers)| headers);
+        self.warn_if_users_are_not_kept(&headers);
         self.requests.open.insert(
             id,
             OpenRequest {

@@ -36,6 +36,8 @@ pub(super) struct Intent {
     pub(super) reads: BTreeSet<String>,
     /// Those of them that the call has written afterwards.
     pub(super) writes: BTreeSet<String>,
+    /// The other names that it has read.
+    pub(super) unguarded_reads: BTreeSet<String>,
     pub(super) numbers: Vec<CounterChange>,
 }
 
@@ -49,7 +51,8 @@ impl Intent {
     pub(super) fn of(run: &Run) -> Self {
         let (sends, guards, reads) = (run.sends.clone(), run.guards.clone(), run.guarded_reads.clone());
         let writes = reads.iter().filter(|name| run.writes.contains_key(*name)).cloned().collect();
-        Self { sends, guards, reads, writes, numbers: run.numbers.values().cloned().collect() }
+        let unguarded_reads = run.reads.difference(&reads).cloned().collect();
+        Self { sends, guards, reads, writes, unguarded_reads, numbers: run.numbers.values().cloned().collect() }
     }
 }
 

@@ -36,7 +36,9 @@ impl LuaService {
             if script.is_old {
                 return Ok(script.gathered().value(name).unwrap_or_default());
             }
-            Ok(script.call_reading(Cause::Query, context, |read| read(name), |_, _| false)?.unwrap_or_default())
+            let value =
+                script.call_reading(Cause::Query, context, |read| read(name), |_, _| false)?.unwrap_or_default();
+            Ok(Arc::new(super::state_numbers::rounded(&value).into_owned()))
         })
     }
 

@@ -69,10 +69,12 @@ fn name_of_source(name: &str) -> String {
     hidden("source", name)
 }
 
-/// Whether a name has this key as a whole part, as `balance:acc-1` has `acc-1`, and `balance:acc-12` has not.
+/// Whether a name is made of this key, as `balance:acc-1` is of `acc-1`. `balance:acc-12` is not, nor is `ann@example.org` of `ann`.
 pub(super) fn is_named_after(name: &str, key: &Key) -> bool {
     name.match_indices(key.as_str()).any(|(at, part)| {
-        !name[..at].ends_with(char::is_alphanumeric) && !name[at + part.len()..].starts_with(char::is_alphanumeric)
+        let (before, after) = (&name[..at], &name[at + part.len()..]);
+        let is_in_address = before.contains('@') || after.contains('@');
+        !before.ends_with(char::is_numeric) && !after.starts_with(char::is_alphanumeric) && !is_in_address
     })
 }
 
@@ -202,6 +204,11 @@ impl GatheredView {
         self.tables.version(key)
     }
 
+    /// Whether a name is a key of which an event was followed.
+    pub(super) fn has_events(&self, name: &str) -> bool {
+        Key::new(name).is_ok_and(|key| self.version(&key) > Version::ZERO)
+    }
+
     /// Whether reads of this key are answered from the gathered state, and not from the key's own state.
     pub(super) fn is_foreign(&self, key: &str) -> bool {
         self.tables.is_foreign(key)
@@ -225,8 +232,7 @@ impl GatheredView {
                 self.set_source(name, None, change);
             }
         } else if name != writer.as_str() {
-            let has_own_events = Key::new(name).is_ok_and(|key| self.version(&key) > Version::ZERO);
-            if is_named_after(name, writer) && !has_own_events {
+            if is_named_after(name, writer) && !self.has_events(name) {
                 self.set_source(name, Some(writer), change);
             }
             self.tables.make_foreign(name);

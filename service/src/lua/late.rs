@@ -280,4 +280,5 @@ impl LuaService {
     }
 }
 
-const ADVICE: &str = "put what it needs into the event, or let it listen to a type without a rebuild handler";
+const ADVICE: &str = "put what it needs into the event, or let it listen to a type without a rebuild handler; if a guard has made it \
+     late, use redis:get_unguarded";

@@ -1,9 +1,9 @@
 //! Keeps the digits of numbers that are too long for Lua, such as unsigned 64-bit ids and amounts with 18 places.
 //!
-//! A script sees such a number as the nearest float. A call notes the digits of each one that it receives, and writes
-//! them again wherever that float leaves the script.
+//! A script sees such a number as the nearest float. A call notes the digits of each one that it receives or reads in a state, and
+//! writes them again wherever that float leaves the script.
 
-use std::{collections::BTreeMap, io};
+use std::{collections::BTreeMap, io, sync::Arc};
 
 use dacapo_core::Data;
 use serde::Serialize as _;
@@ -12,87 +12,131 @@ use serde_json::{
     ser::{CompactFormatter, Formatter},
 };
 
+use super::state_numbers;
+
 /// A float holds every number with this many digits.
 const FLOAT_DIGITS: usize = 15;
 
-/// The numbers that a call has received as floats.
+/// The numbers that a call has got as floats.
 #[derive(Debug, Default)]
 pub(super) struct LongNumbers {
-    /// The long ones, by the bits of their floats.
-    long: BTreeMap<u64, LongNumber>,
-    /// The others. One may share its float with a long number that comes later.
+    /// The long ones that it has received.
+    received: Digits,
+    /// The other floats that it has received. One may equal that of a long number in a state.
     short: Vec<f64>,
+    /// The states that it has read. They are searched only if the call has a long number at all.
+    states: Vec<Arc<Value>>,
+    has_stored: bool,
 }
 
-#[derive(Debug)]
-struct LongNumber {
-    text: String,
+/// Long numbers by the bits of their floats.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Digits(BTreeMap<u64, LongNumber>);
+
+#[derive(Debug, Clone)]
+pub(super) struct LongNumber {
+    pub(super) text: String,
     /// A different number that has the same float.
-    twin: Option<String>,
+    pub(super) twin: Option<String>,
 }
 
 impl LongNumbers {
-    /// Notes the long numbers in a JSON text.
+    /// Notes the numbers in a JSON text.
     pub(super) fn note(&mut self, json: &str) {
+        let known = self.short.len();
         for (text, float) in floats(json) {
-            if !is_long(text, float) {
-                self.short.push(float);
-                continue;
-            }
-            let first = || LongNumber { text: text.to_owned(), twin: None };
-            let received = self.long.entry(float.to_bits()).or_insert_with(first);
-            if significant_digits(&received.text) != significant_digits(text) {
-                received.twin = Some(text.to_owned());
-            }
+            if is_long(text, float) { self.received.add(text, float) } else { self.short.push(float) }
         }
-        if self.long.is_empty() {
-            return;
-        }
-        for float in &self.short {
-            if let Some(received) = self.long.get_mut(&float.to_bits())
-                && significant_digits(&received.text) != significant_digits(&format!("{float:e}"))
-            {
-                received.twin = Some(format!("{float:?}"));
-            }
-        }
+        self.short[known..].iter().for_each(|float| self.received.add_short(*float));
     }
 
-    /// Writes a script's value as JSON, with the digits that were received.
+    /// Notes a state that the call has read.
+    pub(super) fn note_state(&mut self, state: &Arc<Value>, has_long_number: bool) {
+        self.states.push(Arc::clone(state));
+        self.has_stored |= has_long_number;
+    }
+
+    /// All long numbers, each with any twin that the call has got in any way.
+    pub(super) fn all(&self) -> Digits {
+        let mut all = self.received.clone();
+        if self.has_stored || !all.0.is_empty() {
+            let mut short = self.short.clone();
+            for state in &self.states {
+                state_numbers::visit(state, &mut |float, digits| match digits {
+                    Some(digits) => all.add(digits, float),
+                    None => short.push(float),
+                });
+            }
+            short.into_iter().for_each(|float| all.add_short(float));
+        }
+        all
+    }
+
+    /// The digits for what the call sends. A state never makes that fail: a number of it that has a twin is left out.
+    fn for_output(&self) -> Digits {
+        let mut digits = if self.has_stored { self.all() } else { Digits::default() };
+        digits.0.retain(|_, number| number.twin.is_none());
+        digits.0.extend(self.received.0.clone());
+        digits
+    }
+
+    /// Writes a script's value as JSON, with the digits that the call has got.
     pub(super) fn write(&self, value: &Value) -> Result<Data, String> {
-        if self.long.is_empty() {
+        let digits = self.for_output();
+        if digits.0.is_empty() {
             return Ok(Data::of(value));
         }
         let mut json = Vec::new();
-        value.serialize(&mut Serializer::with_formatter(&mut json, self)).map_err(|error| error.to_string())?;
+        value.serialize(&mut Serializer::with_formatter(&mut json, &digits)).map_err(|error| error.to_string())?;
         serde_json::from_slice(&json).map_err(|error| error.to_string())
     }
 
     /// Replaces each long number by a string of its digits, for a path, a header or a form.
     pub(super) fn quote(&self, value: &mut Value) -> Result<(), String> {
-        self.replace(value, &|digits| Ok(digits.into()))
+        self.for_output().replace(value, &mut |number| Ok(Some(number.digits()?.into())))
+    }
+}
+
+impl Digits {
+    fn add(&mut self, text: &str, float: f64) {
+        let number = self.0.entry(float.to_bits()).or_insert_with(|| LongNumber { text: text.to_owned(), twin: None });
+        number.note_twin(text);
     }
 
-    /// Replaces each long number by what `by` makes of its digits.
-    pub(super) fn replace(&self, value: &mut Value, by: &impl Fn(&str) -> Result<Value, String>) -> Result<(), String> {
+    fn add_short(&mut self, float: f64) {
+        if let Some(number) = self.0.get_mut(&float.to_bits()) {
+            number.note_twin(&format!("{float:?}"));
+        }
+    }
+
+    /// Replaces each float of a long number by what `by` returns for that.
+    pub(super) fn replace(
+        &self,
+        value: &mut Value,
+        by: &mut impl FnMut(&LongNumber) -> Result<Option<Value>, String>,
+    ) -> Result<(), String> {
         match value {
-            _ if self.long.is_empty() => {}
+            _ if self.0.is_empty() => {}
             Value::Array(items) => items.iter_mut().try_for_each(|item| self.replace(item, by))?,
             Value::Object(fields) => fields.values_mut().try_for_each(|field| self.replace(field, by))?,
             _ => {
-                if let Some(received) = self.find(value) {
-                    *value = by(received.digits()?)?;
+                let number = value.as_f64().filter(|_| value.is_f64()).and_then(|float| self.0.get(&float.to_bits()));
+                if let Some(replacement) = number.map_or(Ok(None), by)? {
+                    *value = replacement;
                 }
             }
         }
         Ok(())
     }
-
-    fn find(&self, value: &Value) -> Option<&LongNumber> {
-        self.long.get(&value.as_f64().filter(|_| value.is_f64())?.to_bits())
-    }
 }
 
 impl LongNumber {
+    fn note_twin(&mut self, other: &str) {
+        if significant_digits(&self.text) != significant_digits(other) {
+            self.twin = Some(other.to_owned());
+        }
+    }
+
     fn digits(&self) -> Result<&str, String> {
         let Self { text, twin } = self;
         twin.as_ref().map_or(Ok(text), |twin| {
@@ -101,9 +145,9 @@ impl LongNumber {
     }
 }
 
-impl Formatter for &LongNumbers {
+impl Formatter for &Digits {
     fn write_f64<W: io::Write + ?Sized>(&mut self, writer: &mut W, float: f64) -> io::Result<()> {
-        match self.long.get(&float.to_bits()) {
+        match self.0.get(&float.to_bits()) {
             Some(received) => writer.write_all(received.digits().map_err(io::Error::other)?.as_bytes()),
             None => CompactFormatter.write_f64(writer, float),
         }
@@ -199,9 +243,13 @@ mod tests {
     }
 
     #[test]
-    fn a_number_of_an_event_and_one_of_a_state_may_share_a_float_too() {
-        let mut numbers = noted(r#"{"amount":1.0}"#);
-        numbers.note("1.000000000000000001");
-        assert!(numbers.write(&1.0.into()).is_err_and(|why| why.contains("1.000000000000000001 and 1.0")));
+    fn a_twin_in_a_state_neither_fails_an_output_nor_lends_it_digits() {
+        let state = Arc::new(state_numbers::from_json("[1.000000000000000001,2.000000000000000001]").unwrap());
+        for (received, written) in [("1.0", "1.0"), ("1.000000000000000002", "1.000000000000000002")] {
+            let mut numbers = noted(received);
+            numbers.note_state(&state, true);
+            let data = numbers.write(&vec![1.0, 2.0].into()).unwrap();
+            assert_eq!(data.as_str(), format!("[{written},2.000000000000000001]"));
+        }
     }
 }

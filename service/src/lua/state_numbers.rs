@@ -9,7 +9,7 @@ use dacapo_core::Data;
 use serde::{Serialize, Serializer, ser::Error as _};
 use serde_json::{Value, json, value::RawValue};
 
-use super::long_numbers::{LongNumbers, has_long_number, is_long_fraction, number_tokens};
+use super::long_numbers::{LongNumber, LongNumbers, has_long_number, is_long_fraction, number_tokens};
 
 /// Lua has no integer as large.
 const TAG: u64 = u64::MAX;
@@ -30,33 +30,50 @@ fn has_digits(value: &Value) -> bool {
     }
 }
 
-/// Gives each long fraction that a call has received its digits back. Fails for a whole number, since scripts compare those.
-pub(super) fn add_digits(value: &mut Value, received: &LongNumbers) -> Result<(), String> {
-    received.replace(value, &|digits| {
-        if is_long_fraction(digits) {
-            Ok(json!([TAG, digits]))
-        } else {
-            Err(format!("redis:set would round {digits}; save json.encode(number), which is a text of its digits"))
+/// Gives each long fraction that a call has got its digits back. Fails for a whole number, since scripts compare those.
+///
+/// Returns false if a fraction stays a float, since it has a twin. An error would stop the key for good: its events stay in the log.
+pub(super) fn add_digits(value: &mut Value, numbers: &LongNumbers) -> Result<bool, String> {
+    let mut is_exact = true;
+    numbers.all().replace(value, &mut |LongNumber { text, twin }| {
+        if !is_long_fraction(text) {
+            return Err(format!(
+                "redis:set would round {text}; save json.encode(number), which is a text of its digits"
+            ));
         }
-    })
+        is_exact &= twin.is_none();
+        Ok(twin.is_none().then(|| json!([TAG, text])))
+    })?;
+    Ok(is_exact)
 }
 
-/// Returns a state as a script sees it. `on_number` gets the digits of each long fraction.
-pub(super) fn rounded<'a>(state: &'a Value, on_number: &mut impl FnMut(&str)) -> Cow<'a, Value> {
-    fn round(value: &mut Value, on_number: &mut impl FnMut(&str)) {
+/// Calls `on_float` with each float of a state, and with its digits if it is a long fraction.
+pub(super) fn visit(state: &Value, on_float: &mut impl FnMut(f64, Option<&str>)) {
+    if let Some(digits) = digits_of(state) {
+        return on_float(digits.parse().unwrap_or_default(), Some(digits));
+    }
+    match state {
+        Value::Array(items) => items.iter().for_each(|item| visit(item, on_float)),
+        Value::Object(fields) => fields.values().for_each(|field| visit(field, on_float)),
+        _ => state.as_f64().filter(|_| state.is_f64()).into_iter().for_each(|float| on_float(float, None)),
+    }
+}
+
+/// Returns a state as a script sees it. It is borrowed if it has no long fraction.
+pub(super) fn rounded(state: &Value) -> Cow<'_, Value> {
+    fn round(value: &mut Value) {
         if let Some(digits) = digits_of(value) {
-            on_number(digits);
             *value = digits.parse::<f64>().map_or(Value::Null, Value::from);
         }
         match value {
-            Value::Array(items) => items.iter_mut().for_each(|item| round(item, on_number)),
-            Value::Object(fields) => fields.values_mut().for_each(|field| round(field, on_number)),
+            Value::Array(items) => items.iter_mut().for_each(round),
+            Value::Object(fields) => fields.values_mut().for_each(round),
             _ => {}
         }
     }
     let mut state = Cow::Borrowed(state);
     if has_digits(&state) {
-        round(state.to_mut(), on_number);
+        round(state.to_mut());
     }
     state
 }
@@ -104,7 +121,7 @@ mod tests {
         received.note(json);
         // Lua has no unsigned integers.
         let mut state = serde_json::from_str::<Vec<f64>>(json).unwrap().into();
-        add_digits(&mut state, &received).map(|()| state)
+        add_digits(&mut state, &received).map(|_| state)
     }
 
     #[test]
@@ -112,10 +129,17 @@ mod tests {
         let json = "[0.5,-33.333333333333333333333333333,1.234567890123456789e-7]";
         let state = saved(json).unwrap();
         assert_eq!((to_json(&state).as_str(), &from_json(json).unwrap()), (json, &state));
-        let mut noted = Vec::new();
-        let seen = rounded(&state, &mut |digits| noted.push(digits.to_owned()));
-        assert_eq!(*seen, serde_json::from_str::<Value>(json).unwrap());
-        assert_eq!(noted, ["-33.333333333333333333333333333", "1.234567890123456789e-7"]);
+        assert_eq!(*rounded(&state), serde_json::from_str::<Value>(json).unwrap());
+    }
+
+    #[test]
+    fn two_numbers_with_one_float_are_both_saved_as_that_float() {
+        for (stored, received) in [("0.5", "0.500000000000000001"), ("0.500000000000000001", "0.5")] {
+            let (mut numbers, mut state) = (LongNumbers::default(), json!([0.5, 0.5]));
+            numbers.note(received);
+            numbers.note_state(&from_json(stored).unwrap().into(), stored != "0.5");
+            assert_eq!((add_digits(&mut state, &numbers), to_json(&state).as_str()), (Ok(false), "[0.5,0.5]"));
+        }
     }
 
     #[test]

@@ -280,12 +280,13 @@ impl LuaService {
     /// Puts the sent events into the batch. Where a version is expected, it is that of the key's state.
     pub(super) fn send(&self, left: Intent, cause: &str, context: &mut Context<'_, LuaState>) -> Result<(), Interrupt> {
         left.keep_whole(context);
-        let Intent { sends, guards, reads, numbers, .. } = left;
+        let Intent { sends, guards, reads, unguarded_reads, numbers, .. } = left;
         let demanding = sends.iter().filter(|sent| sent.demand != Demand::Nothing).map(|sent| &sent.key);
         let demanded: Vec<&Key> = demanding.chain(&guards).collect();
         context.states(demanded.iter().copied())?;
         // A name that was read may be gathered from one of these keys, although the view does not know that yet.
-        if self.can_read_view(context) && reads.iter().any(|name| demanded.iter().any(|key| key.as_str() != name)) {
+        let mut names = reads.iter().chain(unguarded_reads.iter().filter(|name| !self.gathered().has_events(name)));
+        if self.can_read_view(context) && names.any(|name| demanded.iter().any(|key| key.as_str() != name)) {
             context.viewed_values();
         }
         if context.has_viewed_values() {

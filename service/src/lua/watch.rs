@@ -41,7 +41,7 @@ impl LuaWatch {
         let Some(handler) = vm.registered.invariants.get(name) else { return Ok(()) };
         for (key, value) in change.values {
             let Some(value) = value.filter(|_| !super::gathered::is_hidden(&key)) else { continue };
-            let seen = state_numbers::rounded(&value, &mut |_| {});
+            let seen = state_numbers::rounded(&value);
             let verdict =
                 check(vm, handler, event.time, |lua| (key.as_str(), value::to_lua(lua, &seen)?).into_lua_multi(lua));
             verdict.map_err(|why| {

@@ -88,6 +88,18 @@ pub(crate) fn without_default(event: &Event) -> Option<Data> {
     Some(Data::of(&requested))
 }
 
+/// Marks the deadline of a recorded call as stated if that of the emitted one is. Records up to 0.9.0 do not tell.
+pub(crate) fn adopt_stated_deadline(recorded: &mut Data, event_type: &EventType, emitted: &Data) {
+    let decode = |data: &Data| data.to::<RequestedCall>().ok();
+    if event_type.as_str().starts_with(CALL_REQUESTED)
+        && decode(emitted).is_some_and(|it| it.call.deadline_stated)
+        && let Some(mut requested) = decode(recorded)
+    {
+        requested.call.deadline_stated = true;
+        *recorded = Data::of(&requested);
+    }
+}
+
 /// Returns the parts of a call that enter its lineage, or nothing if the event is not a call.
 pub(crate) fn details(event: &NewEvent, slot: Slot) -> Vec<String> {
     let Some(requested) = decode_call(event) else { return Vec::new() };

@@ -40,7 +40,7 @@ const EMAIL: &str = "'email:' .. data.email";
 #[test]
 fn a_gathered_name_fails_the_first_step_whose_event_would_write_it() {
     let mut fixture = users(EMAIL, &format!("redis:get({EMAIL})"));
-    assert_cannot_be_guarded(&sign_up(&mut fixture, "ann", &json!({"email": "a@b"})), "email:a@b");
+    assert_cannot_be_guarded(&sign_up(&mut fixture, "ann", &json!({"email": "ann@b"})), "email:ann@b");
     assert_eq!(fixture.emitted(), []);
 }
 
@@ -50,6 +50,13 @@ fn a_gathered_name_fails_a_step_that_sends_and_no_other() {
     fixture.given([Fact::new("SignedUp", "ann", &json!({"email": "a@b"}))]);
     assert_cannot_be_guarded(&sign_up(&mut fixture, "bob", &json!({"email": "a@b", "type": "Asked"})), "email:a@b");
     assert_eq!(sign_up(&mut fixture, "bob", &json!({"email": "a@b", "refuses": true})).status, 409);
+}
+
+#[test]
+fn a_key_s_state_fails_the_first_step_whose_event_would_write_it_from_another_key() {
+    let mut fixture = users("data.email or key", "redis:get(data.email or key)");
+    assert_eq!(sign_up(&mut fixture, "ann", &json!({})).status, 201);
+    assert_cannot_be_guarded(&sign_up(&mut fixture, "bob", &json!({"email": "ann"})), "ann");
 }
 
 #[test]

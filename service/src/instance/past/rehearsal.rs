@@ -152,7 +152,10 @@ impl Replay<'_> {
 
     /// Compares the emitted events with the recorded ones in the current form, so a field that the form adds is no difference.
     fn diff_with_log(&mut self, case: &Case, ran: &HandlerRun) -> Vec<Difference> {
-        let formed: Vec<_> = case.written.iter().map(|event| self.current_form(event)).collect();
+        let mut formed: Vec<_> = case.written.iter().map(|event| self.current_form(event)).collect();
+        for (recorded, emitted) in formed.iter_mut().zip(&ran.emitted) {
+            keys::adopt_stated_deadline(recorded, &emitted.event_type, &emitted.data);
+        }
         comparison::diff_events(&case.written, &formed, &ran.emitted, case.event.position)
     }
 

@@ -69,14 +69,30 @@ impl AnyInstance {
     ) -> RequestAnswered {
         let hash = self.digest_without_secrets(&open.request);
         let secret_hash = self.secret_hash(&open.request, identity, &hash, response);
-        // An older bus would keep these two for ever.
-        let expire = self.connection.session().is_none_or(|session| session.welcome.annex_version >= annex::VERSION);
+        let expire = self.digests_expire();
         let body = canonical_body(&open.request);
         let is_covered = body == open.request.body && secret_hash.is_none();
         let sent_hash = (expire && !is_covered).then(|| sent_hash(identity, &open.request, &body));
         let user_hash = user_hash(identity, open).filter(|_| expire);
         let (status, body) = (response.status, response.body.clone());
         RequestAnswered { hash, secret_hash, sent_hash, user_hash, status, body, request }
+    }
+
+    /// Warns once that an older bus keeps no digest of a request's user.
+    pub(super) fn warn_if_users_are_not_kept(&mut self, headers: &RequestHeaders) {
+        if headers.credentials.is_some()
+            && !self.digests_expire()
+            && !std::mem::replace(&mut self.requests.has_warned_of_bus, true)
+        {
+            tracing::warn!(
+                "the bus is too old to keep who has sent a request, so another user may get its response; upgrade it"
+            );
+        }
+    }
+
+    /// An older bus would keep `sent_hash` and `user_hash` for ever. Without a session, the safer guess is that users are compared.
+    fn digests_expire(&self) -> bool {
+        self.connection.session().is_none_or(|session| session.welcome.annex_version >= annex::VERSION)
     }
 
     /// Returns the stored response if the request is a repeat of the one in `record`, or else what it gets instead.

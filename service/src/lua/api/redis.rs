@@ -1,6 +1,6 @@
 //! The `redis` table of scripts, which reads and writes the service's state, whatever kind of state store is used.
 
-use std::{collections::BTreeSet, sync::Arc};
+use std::{borrow::Cow, collections::BTreeSet, sync::Arc};
 
 use dacapo_core::{Key, glob, invocation};
 use mlua::{Function, Lua, Table, Value as LuaValue};
@@ -30,9 +30,8 @@ pub(super) fn redis(lua: &Lua, host: &Host) -> mlua::Result<Table> {
                 run.guarded_reads.insert(key);
             }
             let Some(value) = value else { return Ok(LuaValue::Nil) };
-            let mut long_numbers = Vec::new();
-            let seen = state_numbers::rounded(&value, &mut |digits| long_numbers.push(digits.to_owned()));
-            run.long_numbers.note(&long_numbers.join(","));
+            let seen = state_numbers::rounded(&value);
+            run.long_numbers.note_state(&value, matches!(seen, Cow::Owned(_)));
             drop(run);
             value::to_lua(lua, &seen)
         })?;
@@ -42,8 +41,15 @@ pub(super) fn redis(lua: &Lua, host: &Host) -> mlua::Result<Table> {
         let key = arguments.text()?;
         let mut value = arguments.json()?;
         let exact = state_numbers::add_digits(&mut value, &at.shared.lock().long_numbers);
-        if let Err(why) = exact {
-            return fail(lua, why);
+        match exact {
+            Ok(true) => {}
+            Ok(false) => tracing::warn!(
+                target: "lua",
+                "{}: redis:set rounds a number, since the handler has got another one with the same float; have their \
+                 sender write them as strings",
+                line(lua)
+            ),
+            Err(why) => return fail(lua, why),
         }
         set(lua, &at, key, if value.is_null() { None } else { Some(Arc::new(value)) })
     })?;
