@@ -22,6 +22,7 @@ from types import BuiltinFunctionType, FunctionType, MappingProxyType, ModuleTyp
 from typing import Any, TypeVar, cast
 from uuid import UUID
 
+from .constants import constants_of, warn_of_copy
 from .layouts import Layout, layout_of
 
 T = TypeVar("T")
@@ -146,6 +147,17 @@ class _Copier:
             is_same = is_same and (own is part or slot.__name__ == _GIVEN_FIELDS)
         return value if is_same else result
 
+    def constant(self, value: Any, name: str) -> Any:
+        """No copy would equal an object that is compared by identity. So such a constant counts as frozen."""
+        kind: Any = type(value)
+        if layout := layout_of(kind):
+            result = self.instance(value, layout._replace(is_frozen=layout.is_frozen or kind.__eq__ is object.__eq__))
+        else:
+            result = self.other(value)
+        if result is not value:
+            warn_of_copy(name)
+        return result
+
     def frozen_struct(self, value: Any) -> Any:
         parts = (getattr(value, name) for name in value.__struct_fields__)
         return value if all(self.copy(part) is part for part in parts) else self.other(value)
@@ -219,7 +231,9 @@ def _flat_copies(kind: Any, values: Collection[Any]) -> Collection[Any] | None:
         return values if kind in _ATOMS or _are_flat(values) else None
     if kind in (dict, list, set):
         return list(map(kind.copy, values)) if _are_flat(values) else None
-    return _flat_instances(kind, layout, values) if (layout := layout_of(kind)) else None
+    if not (layout := layout_of(kind)) or (constants := constants_of(kind)) and not constants.keys().isdisjoint(map(id, values)):
+        return None
+    return _flat_instances(kind, layout, values)
 
 
 def _flat_instances(kind: Any, layout: Layout, values: Collection[Any]) -> Collection[Any] | None:
@@ -261,6 +275,11 @@ def _method_for(kind: Any) -> Callable[[_Copier, Any], Any]:
         return _Copier.refuse
     if getattr(getattr(kind, "__struct_config__", None), "frozen", False):
         return _Copier.frozen_struct
-    if layout := layout_of(kind):
-        return lambda copier, value: copier.instance(value, layout)
-    return _Copier.other
+    layout, constants = layout_of(kind), constants_of(kind)
+
+    def method(copier: _Copier, value: Any) -> Any:
+        if constants and (constant := constants.get(id(value))):
+            return copier.constant(value, constant.name)
+        return copier.instance(value, layout) if layout else copier.other(value)
+
+    return method
