@@ -86,6 +86,17 @@ def raced_by(awaitable: Any, future: Any) -> list[Future]:
     return [*contenders, *(it for shield in [future, *contenders] if type(shield) is asyncio.Future for it in _linked_to(shield))]
 
 
+def tasks_awaited_by(awaitable: Any, future: Any) -> list[asyncio.Task[Any]]:
+    """The tasks for which a suspended coroutine waits: directly, or by `gather`, `wait` or a `TaskGroup`."""
+    found = [future, *getattr(future, "_children", ())]
+    for _, frame in chain_of(awaitable):
+        if (module_of(frame), frame.f_code.co_name) == ("asyncio.tasks", "_wait"):
+            found += frame.f_locals.get("fs", ())
+        elif module_of(frame) == "asyncio.taskgroups":
+            found += getattr(frame.f_locals.get("self"), "_tasks", ())
+    return [it for it in found if isinstance(it, asyncio.Task)]
+
+
 def with_all_awaited(futures: Iterable[Future]) -> set[Future]:
     """These futures, and those that they wait for."""
     found, waiting = set[Future](), list(futures)

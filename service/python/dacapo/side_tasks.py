@@ -65,6 +65,8 @@ class SideTasks:
         self.reading = _OpenReads()
         self._marker: weakref.ref[_Marker] | None = None
         self._raced: list[Future] = []
+        # The tasks that the running function has waited for.
+        self._children: set[asyncio.Task[Any]] = set()
 
     def __enter__(self) -> None:
         """The step's function runs within this."""
@@ -72,6 +74,7 @@ class SideTasks:
         self._marker, self._older_threads = weakref.ref(marker), threading.enumerate()
 
     def __exit__(self, *_: object) -> None:
+        self._children.clear()
         # A coroutine that a closed loop has left behind ends in another context.
         with contextlib.suppress(ValueError):
             _marker.reset(self._token)
@@ -91,7 +94,10 @@ class SideTasks:
         # The function has had its chance to catch the errors of these.
         handled = {it for it in list(self.reading.users) if it and it.done() and not getattr(it, "_log_traceback", False)}
         waited, pause = 0.0, PAUSE_MIN
-        pending = self._pending(step)
+        if not (pending := self._pending(step)):
+            # An older task may have got the step through a queue. It cannot be told from one that only keeps it, so it gets only these turns.
+            await self._let_tasks_run()
+            pending = self._pending(step) if self._has_open_read() else []
         while pending:
             await self._let_tasks_run()
             self._raise_failure(handled)
@@ -109,6 +115,21 @@ class SideTasks:
     def _note_races(self, function: object, future: object) -> None:
         if _current_task() not in self.reading.readers:
             self._raced += pending_work.raced_by(function, future)
+            for child in pending_work.tasks_awaited_by(function, future):
+                if child not in self._children:
+                    self._children.add(child)
+                    self._follow(child)
+
+    def _follow(self, child: asyncio.Task[Any]) -> None:
+        """Notes the races of a child after each of its turns. A callback that is added now runs behind the one that resumes it."""
+        if child not in self._children or child.done():
+            return
+        if awaited := getattr(child, "_fut_waiter", None):
+            if child not in self.reading.readers:
+                self._note_races(child.get_coro(), awaited)
+            awaited.add_done_callback(lambda _: self._follow(child), context=Context())
+        else:
+            child.get_loop().call_soon(self._follow, child, context=Context())
 
     def _losers(self) -> set[Future]:
         return pending_work.with_all_awaited(self._raced)
