@@ -40,10 +40,10 @@ class Runner(Instance[S]):
         if self.running:
             return await self.link.usable()
         server = workers.server_pid()
-        is_forked = self.options.pid != os.getpid()
-        if server and not is_forked and self.options.instance:
+        is_worker = bool(server) or self.options.pid != os.getpid()
+        if server and self.options.instance:
             name = workers.claim_name(server, self.source, self.options.instance)
-            # Without a name of its own, a worker takes another one when the bus says that this one is in use, as a forked one does.
+            # Without a name of its own, a worker takes another one when the bus says that this one is in use.
             self.options = replace(self.options, instance=name) if name else replace(self.options, pid=server)
         self._couriers = [Courier(f"{self.source}.{name}", it, self.options, self.settings) for name, it in self.definition.outsides.items()]
         if not has_threads():
@@ -53,7 +53,7 @@ class Runner(Instance[S]):
         self._following = [asyncio.create_task(follower.run()) for follower in self.followers.values()]
         try:
             if self._health_at:
-                self._server = await health.serve(self._health_at, self.health, is_shared=is_forked or bool(server))
+                self._server = await health.serve(self._health_at, self.health, is_shared=is_worker)
             await super().start()
             for courier in self._couriers:
                 await courier.start()

@@ -1,4 +1,4 @@
-"""The workers of one server, each of which imports the application and so gives its service the same instance name.
+"""The workers of one server, whose services all have the same instance name, since they import one application or are forked from it.
 
 They number themselves on their machine. So they do not shut each other out, while the bus still notices a second server of that name.
 """
