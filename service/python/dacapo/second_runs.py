@@ -157,15 +157,15 @@ def _is_progression(numbers: Sequence[float]) -> bool:
     return len(steps) == 1 and 0 not in steps
 
 
-def _without_times_and_ids(text: str) -> str:
+def _without_times_and_ids(text: str, stand_in: str = "x") -> str:
     now = time.time()
 
     def unless_time(number: re.Match[str]) -> str:
         is_time = any(abs(float(number[0]) / (now * unit) - 1) < _NEAR_NOW for unit in (1, 1e3))
-        return "x" if is_time else number[0]
+        return stand_in if is_time else number[0]
 
     def unless_word(found: re.Match[str]) -> str:
-        return found[0] if found[0].isalpha() else "x"
+        return found[0] if found[0].isalpha() else stand_in
 
     return _TIME_OR_ID.sub(unless_word, _NUMBER.sub(unless_time, text))
 
@@ -185,7 +185,10 @@ def _raised(error: Exception) -> str:
 
 
 def _excerpts(first: str, second: str) -> tuple[str, str]:
-    """Both keep their beginning, and the place at which they differ."""
+    """Both keep their beginning, and the place at which they differ. In long texts, a time or an id would hide that place."""
+    shortened = [_without_times_and_ids(it, "…") for it in (first, second)]
+    if max(len(first), len(second)) > TEXT_CHARS_MAX and shortened[0] != shortened[1]:
+        first, second = shortened
     head, differs_at = TEXT_CHARS_MAX // 3, len(os.path.commonprefix([first, second]))
     if differs_at > 2 * head:
         first, second = (f"{it[:head]}…{it[differs_at - head // 2 :]}" for it in (first, second))

@@ -77,6 +77,16 @@ class Stamped(pydantic.BaseModel):
     luck: float = pydantic.Field(default_factory=random.random)
 
 
+class Status:
+    def __init__(self, name):
+        self.name = name
+
+
+OPEN, EMPTY_CART = Status("open"), Cart()
+PLANS = {"basic": Status("basic")}
+Status.paid = Status("paid")
+
+
 class Log:
     """A service whose cache reads from a list."""
 
@@ -159,6 +169,17 @@ class Copies(unittest.TestCase):
         parts = 1, "a", Decimal("0.10"), Size.SMALL, object(), Place(1), Line((1,)), Price(pence=1), Parcel(1), frozenset({(1, 2)}), len, added
         for state in (*parts, parts, MappingProxyType({"a": parts})):
             self.assertIs(copied(state), state)
+
+    def test_a_constant_that_is_compared_by_identity_stays_itself(self):
+        for constant in (OPEN, PLANS["basic"], Status.paid):
+            copy = copied(original := [constant, *(Status(n) for n in range(100))])
+            self.assertTrue(copy[0] is constant and copy[1] is not original[1])
+
+    def test_a_constant_that_can_change_is_copied_with_a_warning(self):
+        with self.assertLogs("dacapo") as logged:
+            copied(EMPTY_CART).lines.append("tea")
+        self.assertEqual(EMPTY_CART, Cart())
+        self.assertIn("the constant EMPTY_CART", logged.output[0])
 
     def test_the_immutable_parts_of_the_state_before_are_not_looked_into(self):
         state, parts = tuple(Line((n,)) for n in range(1000)), {}
@@ -317,8 +338,19 @@ class PendingWork(unittest.IsolatedAsyncioTestCase):
         async def cancelled(step):
             self.start(slow(step)).cancel()
 
+        async def late_race(step):
+            await asyncio.sleep(0.001)
+            await asyncio.wait([self.start(slow(step)), self.start(asyncio.sleep(0))], return_when=asyncio.FIRST_COMPLETED)
+
+        async def in_group(step):
+            async with asyncio.TaskGroup() as group:
+                group.create_task(late_race(step))
+
         for name, race in {
             "race": lambda step: asyncio.wait([self.start(slow_children(step)), self.start(asyncio.sleep(0.01))], return_when=asyncio.FIRST_COMPLETED),
+            "race of a child": lambda step: self.start(late_race(step)),
+            "race of a gathered child": lambda step: asyncio.gather(late_race(step), first_completed(step)),
+            "race of a grandchild": lambda step: asyncio.wait([self.start(in_group(step))]),
             "wait": lambda step: asyncio.wait([self.start(slow(step))], timeout=0.001),
             "wait_for": lambda step: asyncio.wait_for(asyncio.shield(self.start(slow(step))), 0.001),
             "thread": lambda step: asyncio.wait_for(asyncio.to_thread(lambda: self.gate.wait() and step), 0.01),
@@ -338,6 +370,15 @@ class PendingWork(unittest.IsolatedAsyncioTestCase):
             with self.subTest(name), patch.object(side_tasks, "WAIT_MAX", 0):
                 self.assertEqual(len(await self.fixture.decide(decision)), 1)
         self.gate.set()
+
+    async def test_an_older_worker_that_emits_at_once_is_part_of_the_step(self):
+        async def work():
+            while True:
+                (await jobs.get())()
+
+        jobs = asyncio.Queue()
+        self.start(work())
+        self.assertEqual(await self.confirm(jobs.put_nowait), ["Confirmed", "Reserved"])
 
     async def test_a_step_that_was_only_kept_refuses_a_late_event(self):
         await self.fixture.decide(self.tasks.append)
@@ -382,6 +423,11 @@ class SecondRuns(unittest.IsolatedAsyncioTestCase):
                 with self.subTest(name, chance=chance):
                     await self.emit(lambda: {"chance": chance(), "left": leftover()})
                     self.assertEqual(len(self.differences()), 1)
+
+    async def test_a_report_shows_the_counter_and_not_a_time_before_it(self):
+        numbers = itertools.count(1)
+        await self.emit(lambda: [datetime.now(), "x" * 500, next(numbers)])
+        self.assertEqual([(it["first"][-3:], it["second"][-3:]) for it in self.differences()], [(",1]", ",2]")])
 
     async def test_a_step_that_skips_what_it_has_seen_is_reported(self):
         seen = set()
@@ -502,3 +548,21 @@ class Workers(unittest.TestCase):
         server = os.getpid()
         self.assertEqual([workers.claim_name(server, "shop", "shop-0") for _ in range(2)], ["shop-0"] * 2)
         self.assertEqual([name_in_another_worker(it) for it in (server, server, -server)], ["shop-0-worker-2", "shop-0-worker-2", "shop-0"])
+
+    def test_workers_that_are_forked_from_the_service_number_themselves(self):
+        program = """if True:
+            import asyncio, multiprocessing, dacapo
+            service, forks = dacapo.Service("shop", int, "http://127.0.0.1:1", instance="shop-0"), multiprocessing.get_context("fork")
+            both_have_names = forks.Barrier(2)
+
+            def connect():
+                print(service._bus_client.options.instance, flush=True)
+                both_have_names.wait()
+                raise SystemExit
+
+            service._bus_client.connect = connect
+            for _ in range(2):
+                forks.Process(target=lambda: asyncio.run(service.start())).start()
+        """
+        names = subprocess.check_output([sys.executable, "-B", "-c", program], text=True).split()
+        self.assertEqual(sorted(names), ["shop-0", "shop-0-worker-2"])
