@@ -12,12 +12,13 @@ from starlette.requests import cookie_parser
 from starlette.types import Scope
 
 from .fastapi_entrance import SentRequest
-from .secret_names import is_secret_name
 
 _ID_FIELDS = ("identity", "id", "user_id", "sub", "username")
 _USUAL_HEADERS = ("authorization", "x-api-key")
-# These headers have the names of secrets, but name no user, and may change between the copies of a request.
-_SINGLE_USE = re.compile("csrf|xsrf|captcha")
+# A `Header()` parameter is a login only under one of these names. Other secrets, such as one-time codes, may change between retries.
+_LOGIN_HEADER = re.compile("(x-)?(api-?key|session-id|(access|api|auth|session|user)-token)")
+# FastAPI's manual signs in by these. Beside `Authorization`, they are something else.
+_PLAIN_TOKENS = ("token", "x-token")
 # `SessionMiddleware` writes the content in Base64, and then the time and a signature.
 _SIGNED_SESSION = re.compile(r"\b(ey[A-Za-z0-9+/]+=*)\.[\w-]{6}\.[\w-]{27}(?![\w.-])")
 
@@ -37,7 +38,8 @@ def _stable_id(scope: Scope) -> str | None:
             continue
         for id in (user, *(_field(user, name) for name in _ID_FIELDS)):
             if isinstance(id, str | int | UUID) and not isinstance(id, bool) and id != "":
-                return str(id)
+                # Two issuers of tokens may give one id to different users.
+                return f"{issuer} {id}" if isinstance(issuer := _field(user, "iss"), str) else str(id)
     return None
 
 
@@ -54,7 +56,7 @@ def _credentials(sent: SentRequest, dependant: Dependant, has_session: bool) -> 
         # A session is signed anew in responses, so only its content is stable.
         cookies = _SIGNED_SESSION.sub(r"\1", cookies)
     usual = [("header", name) for name in _USUAL_HEADERS]
-    for place, name in [*usual, *sorted(set(_declared(dependant)).difference(usual))]:
+    for place, name in [*usual, *sorted(set(_declared(dependant, "authorization" in sent.headers)).difference(usual))]:
         if place == "header":
             yield name, ", ".join(sent.headers.getlist(name))
         else:
@@ -64,14 +66,14 @@ def _credentials(sent: SentRequest, dependant: Dependant, has_session: bool) -> 
         yield "cookie", cookies
 
 
-def _declared(dependant: Dependant) -> Iterator[tuple[str, str]]:
+def _declared(dependant: Dependant, has_authorization: bool) -> Iterator[tuple[str, str]]:
     """The place and the name of each credential that a route or its dependencies declare."""
     if isinstance(scheme := dependant.call, APIKeyBase):
         place, name = scheme.model.in_.value, scheme.model.name
         yield place, name.lower() if place == "header" else name
     for header in dependant.header_params:
         name = header.alias.lower()
-        if name not in ("idempotency-key", "cookie") and is_secret_name(name) and not _SINGLE_USE.search(name):
+        if _LOGIN_HEADER.fullmatch(name) or (name in _PLAIN_TOKENS and not has_authorization):
             yield "header", name
     for dependency in dependant.dependencies:
-        yield from _declared(dependency)
+        yield from _declared(dependency, has_authorization)

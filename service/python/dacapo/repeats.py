@@ -13,6 +13,7 @@ UNRECORDED = "decision"
 # The attribute of an answer whose contents have expired.
 ABSENCE = "dacapoannex"
 
+_OTHER_REQUEST = "this idempotency key was used with another request; use a new one for each different request"
 _CHECK_FIRST = "if the earlier request was yours, it may have taken effect, so check its outcome before you send it again"
 
 
@@ -39,10 +40,12 @@ def check(id: str, record: Record | None, answer: Event | None, *, took_effect: 
         # Without its digests, the first request cannot be told from that of another user, or with another secret.
         if ABSENCE in answer.attributes or "secret_hash" in answer.data or "user_hash" in answer.data:
             raise Expired(int(answer.data["status"]), took_effect)
+        if any(answer.data["request"][name] != record.content.fields[name] for name in ("method", "route")):
+            raise Declined(_OTHER_REQUEST, status=422)
     elif not record.has_user_of(answer.data, answer.key):
         raise Declined(f"this Idempotency-Key was used with other credentials, so this request has no effect; {_CHECK_FIRST}", status=422)
     elif not record.has_content_of(answer.data, answer.key):
-        raise Declined("this idempotency key was used with another request; use a new one for each different request", status=422)
+        raise Declined(_OTHER_REQUEST, status=422)
 
 
 def is_erased(answer: Event) -> bool:

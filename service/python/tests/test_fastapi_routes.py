@@ -2,6 +2,7 @@
 
 import asyncio
 import gzip
+import hashlib
 import itertools
 import json
 import os
@@ -323,6 +324,36 @@ class Repeats(Case):
         self.assertIn("check its outcome", client.post("/orders").text)
         self.assertEqual(len(self.logged("Placed")), 6)
 
+    def test_a_code_for_one_use_may_change_in_a_retry(self) -> None:
+        def codes(x_otp: str = Header(""), x_one_time_token: str = Header(""), x_auth_signature: str = Header(""), x_token: str = Header("")) -> None:
+            pass
+
+        self.add_order(codes)
+        client, names = self.client(), ["X-OTP", "X-One-Time-Token", "X-Auth-Signature"]
+        for login, changing in [({}, names), ({"Authorization": "Bearer ann"}, [*names, "X-Token"])]:
+            self.assertEqual(self.outcomes(client, *({"headers": login | dict.fromkeys(changing, it)} for it in "12")), [200, "repeat"])
+
+    def test_the_id_of_a_callers_request_is_no_key_to_its_response(self) -> None:
+        def sign_in(request: Request, authorization: Annotated[str | None, Header()] = None) -> None:
+            request.state.caller = authorization
+
+        self.add_order(sign_in)
+        client = self.client()
+        # A text that can be read as JSON gives the record a `sent_hash`.
+        for key, type in [("json", "application/json"), ("text", "text/plain")]:
+            anns = {"Idempotency-Key": key, "Authorization": "ann"}
+            strangers = {"Idempotency-Key": hashlib.sha256(f"ann\n{key}".encode()).hexdigest()[:32]}
+            responses = [client.post("/orders", content="1", headers={"Content-Type": type, **it}) for it in (anns, strangers)]
+            self.assertEqual([it.status_code for it in responses], [200, 422])
+        self.assertIn("sent_hash", self.logged("RequestAnswered")[-1]["data"])
+
+    def test_two_issuers_may_give_one_id_to_different_users(self) -> None:
+        def sign_in(request: Request, authorization: Annotated[str, Header()]) -> None:
+            request.state.user = {"iss": authorization, "sub": "7"}
+
+        self.add_order(sign_in)
+        self.assertEqual(self.outcomes(self.client(), *({"headers": {"Authorization": it}} for it in "aab")), [200, "repeat", 422])
+
     def test_a_stable_id_outlasts_a_renewed_token(self) -> None:
         def sign_in(request: Request, authorization: Annotated[str, Header()]) -> None:
             place, name, _ = authorization.split()
@@ -340,6 +371,7 @@ class Repeats(Case):
     def test_a_forgotten_request_of_a_user_gets_409(self) -> None:
         self.service.personal("Signed", ["name"])
 
+        @self.app.post("/returns")
         @self.app.post("/orders")
         def sign(step: Step[int], name: Annotated[str, Body(embed=True)], response: Response) -> str:
             step.emit("Signed", "user-7", {"name": name})
@@ -352,6 +384,7 @@ class Repeats(Case):
         httpx.post(f"{self.address}/v1/forgotten", json={"persons": ["user-7"]}, timeout=60).raise_for_status()
         anonymous, known = (client.post("/orders", json=body, headers=it) for it in requests)
         self.assertEqual((anonymous.json(), anonymous.headers.get("Location"), known.status_code), ({"forgotten": True}, None, 409))
+        self.assertEqual(client.post("/returns", json=body, headers=requests[0]).status_code, 422)
 
     def test_a_session_that_is_signed_anew_is_the_same_user(self) -> None:
         def cookie(content: str, time: int, key: str = "test") -> dict[str, Any]:
@@ -439,7 +472,9 @@ class Repeats(Case):
 
         client = self.client()
         self.assertEqual((client.post("/orders").status_code, client.post("/settled/k").json()), (200, "id_collision"))
-        self.assertEqual((client.post("/settled/7").json(), client.post("/orders", headers={"Idempotency-Key": "7"}).status_code), ("done", 422))
+        settled, ordered = client.post("/settled/7"), client.post("/orders", headers={"Idempotency-Key": "7"})
+        self.assertEqual((settled.json(), ordered.status_code), ("done", 422))
+        self.assertIn("check its outcome", ordered.text)
 
     def test_a_bus_that_would_keep_them_for_ever_gets_no_headers_and_further_digests(self) -> None:
         @self.app.post("/orders")
