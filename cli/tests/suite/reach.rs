@@ -137,7 +137,7 @@ fn a_decision_reads_at_one_position_when_a_name_gets_its_first_write_from_anothe
           if data.copy then redis:set(data.copy, data.n) end
         end)
         local function audit(id)
-          local sum = (redis:get('a' .. id) or 0) + (redis:get('copy' .. id) or 0)
+          local sum = (redis:get('a' .. id) or 0) + (redis:get_unguarded('copy' .. id) or 0)
           bus:send('Audited', 'audits', true, nil, { sum = sum })
         end
         bus:add_event_listener('AuditDue', function(_, _, _, data) audit(data.id) end)

@@ -12,8 +12,9 @@ import contextlib
 import math
 import random
 import time
-from collections.abc import Awaitable
+from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, field, replace
+from typing import Any, Self
 
 from . import calls, ids, key_lifetime
 from .answered import Answered
@@ -90,6 +91,13 @@ class _Progress:
 
 def _has_own_key(call: Event) -> bool:
     return PLACE not in call.attributes and bool(call.data["call"]["request"].get("idempotency_key"))
+
+
+class _CourierStep(Step[None]):
+    """A courier awaits all that it begins, so its step saves the cost of looking for other work."""
+
+    async def _run(self, decision: Callable[[Self], Any]) -> object:
+        return await decision(self)
 
 
 class Courier(Instance[None]):
@@ -172,7 +180,7 @@ class Courier(Instance[None]):
     def _step_for(self, event: Event, turn: Turn[None]) -> Awaitable[Step[None]]:
         """A courier reads no state and runs no handler of the user. So its step needs no turn, and no task of its own."""
         reads = Reads(self.states, {})
-        return Step(self.source, reads.cached, reads.together)._take(lambda step: self._answer(event, step), self._answer, event)
+        return _CourierStep(self.source, reads.cached, reads.together)._take(lambda step: self._answer(event, step), self._answer, event)
 
     def _event(self, frame: Frame) -> Event:
         """Whole numbers are exact as they are, and only other ones need to be decimals."""

@@ -154,7 +154,7 @@ fn a_simulation_warns_of_a_handler_that_keeps_losing_on_a_busy_key() {
 bus:add_rebuild_handler("Cancelled", function(_, key) redis:set(key, { cancelled = true }) end)
 bus:add_event_listener("RenewalDue", function(_, key)
   if redis:get(key) then return end
-  bus:send("Renewed", key, IMPLICIT, nil, {})
+  bus:send("Renewed", "big", IMPLICIT, nil, {})
   bus:schedule("RenewalDue", key, {}, { after = 30 * 86400 })
 end)"#;
     const WORKLOAD: &str = r#"bus:publisher("desk")
@@ -165,19 +165,20 @@ end)"#;
     const METER: &str = r#"bus:register("meter")
 bus:add_event_listener("Measured", function(_, key, _, data)
   bus:send("Used", "big", true, nil, {})
-  if data.n == 5 and key == "meter-1" then bus:send("RenewalDue", "big", true, nil, {}) end
+  if data.n == 5 and key == "meter-1" then bus:send("RenewalDue", "DUE", true, nil, {}) end
   if data.n < 60 then bus:send("Measured", key, true, nil, { n = data.n + 1 }) end
 end)"#;
-    for is_implicit in [true, false] {
+    // The bus reserves the key of the handled event, so there the handler gets its turn.
+    for (due, is_implicit, keeps_losing) in [("plan", true, false), ("plan", false, true), ("big", false, false)] {
         let scratch = Scratch::new("recipe-busy-key");
         let services = scratch.path().join("services");
         fs::create_dir(&services).expect("can be made");
-        fs::write(services.join("meter.lua"), METER).expect("can be written");
+        fs::write(services.join("meter.lua"), METER.replace("DUE", due)).expect("can be written");
         fs::write(services.join("billing.lua"), SCRIPT.replace("IMPLICIT", &is_implicit.to_string()))
             .expect("can be written");
         fs::write(scratch.path().join("workload.lua"), WORKLOAD).expect("can be written");
         let simulated = run(scratch.path(), &["sim", "--profile", "calm", "--seeds", "2"]);
         let warns = stdout(&simulated).contains("the handler of billing for RenewalDue met up to");
-        assert_eq!((code(&simulated), warns), (0, !is_implicit), "{}", stdout(&simulated));
+        assert_eq!((code(&simulated), warns), (0, keeps_losing), "{}", stdout(&simulated));
     }
 }
