@@ -108,7 +108,7 @@ impl Pair {
                 credit: hello.credit,
                 folded: None,
                 annexes: true,
-                annex_version: dacapo_core::personal::annex::VERSION,
+                annex_version: Some(dacapo_core::personal::annex::VERSION),
             }
             .into(),
             ToBus::Rebuild(rebuild) => {

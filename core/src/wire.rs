@@ -224,8 +224,8 @@ pub struct Welcome {
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub annexes: bool,
     /// Which members of a record expire. A client writes no later ones, since they would stay for ever.
-    #[serde(default)]
-    pub annex_version: u32,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub annex_version: Option<u32>,
 }
 
 impl FromBus {

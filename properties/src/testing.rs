@@ -289,7 +289,7 @@ impl Run {
             credit,
             folded: None,
             annexes: true,
-            annex_version: dacapo_core::personal::annex::VERSION,
+            annex_version: Some(dacapo_core::personal::annex::VERSION),
         };
         self.send(connection, welcome);
     }
@@ -435,7 +435,7 @@ impl Run {
             credit: 1,
             folded: None,
             annexes: true,
-            annex_version: dacapo_core::personal::annex::VERSION,
+            annex_version: Some(dacapo_core::personal::annex::VERSION),
         };
         self.push(instance, What::FrameReceived { connection: 2, frame: Frame::from(FromBus::from(welcome)) });
     }

@@ -164,7 +164,7 @@ impl Bus {
             credit,
             folded,
             annexes: true,
-            annex_version: crate::personal::annex::VERSION,
+            annex_version: Some(crate::personal::annex::VERSION),
         };
         self.send(conn, welcome);
         if capabilities.pauses {

@@ -458,7 +458,7 @@ mod tests {
         assert_eq!((event.data.as_str(), Lifetime::of(&event)), (sent.data.as_str(), Some(Lifetime::Request)));
         let stored = personal::stored(&event);
         assert!(["u-1", "s-1", "/tokens"].iter().all(|it| !stored.data.as_str().contains(it)));
-        assert_eq!(without_user(&event).unwrap().data.as_str(), sent.data.as_str().replace("u-1", ""));
+        assert_eq!(without_user(&event).unwrap().data.as_str(), sent.data.as_str().replace("u-1", "(forgotten)"));
     }
 
     #[test]

@@ -117,7 +117,7 @@ impl Rig {
                 credit: 64,
                 folded: None,
                 annexes: true,
-                annex_version: dacapo_core::personal::annex::VERSION,
+                annex_version: Some(dacapo_core::personal::annex::VERSION),
             }),
             ToBus::Read(Read { request, what: ReadWhat::Key { key, after, .. } }) => {
                 let rest = &self.log[after.0 as usize..];

@@ -67,7 +67,9 @@ impl LongNumbers {
                     None => short.push(float),
                 });
             }
-            short.into_iter().for_each(|float| all.add_short(float));
+            for float in short {
+                all.add_short(float);
+            }
         }
         all
     }

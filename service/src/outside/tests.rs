@@ -81,7 +81,7 @@ impl Rig {
             credit: 1,
             folded: None,
             annexes: true,
-            annex_version: dacapo_core::personal::annex::VERSION,
+            annex_version: Some(dacapo_core::personal::annex::VERSION),
         });
         rig.frame(Notice::PausesGranted.frame(Position::ZERO));
         rig
@@ -169,7 +169,7 @@ fn a_refusal_that_ignores_the_key_is_in_doubt_for_a_day_after_a_restore() {
             credit: 1,
             folded: None,
             annexes: true,
-            annex_version: dacapo_core::personal::annex::VERSION,
+            annex_version: Some(dacapo_core::personal::annex::VERSION),
         };
         doubts.receive(Timestamp::ZERO, &welcome.into(), 1);
         let token = Token { term, session: 1, epoch: 1, attempt: 1 };

@@ -97,7 +97,7 @@ impl Played {
                 credit: 64,
                 folded: None,
                 annexes: true,
-                annex_version: dacapo_core::personal::annex::VERSION,
+                annex_version: Some(dacapo_core::personal::annex::VERSION),
             }),
             ToBus::Read(Read { request, what: ReadWhat::Key { key, after, types } }) => {
                 let of_key = self.log.iter().filter(|event| event.key == key);

@@ -92,7 +92,7 @@ impl AnyInstance {
 
     /// An older bus would keep `sent_hash` and `user_hash` for ever. Without a session, the safer guess is that users are compared.
     fn digests_expire(&self) -> bool {
-        self.connection.session().is_none_or(|session| session.welcome.annex_version >= annex::VERSION)
+        self.connection.session().is_none_or(|session| session.welcome.annex_version >= Some(annex::VERSION))
     }
 
     /// Returns the stored response if the request is a repeat of the one in `record`, or else what it gets instead.
